@@ -9,6 +9,7 @@ use futures_util::future::select_ok;
 use thiserror::Error;
 
 use crate::net::address::{LookupError, lookup, serves_family};
+use crate::net::network::Network;
 use crate::net::port_map::{PortError, PortMap};
 
 /// Why a peer's address could not be determined.
@@ -32,6 +33,7 @@ pub enum ResolveError {
 
 /// The first usable address of the peer. A dial also tries the others.
 pub(crate) async fn resolve(
+    network: &dyn Network,
     peer: &Peer,
     listen: IpAddr,
     ports: &dyn PortMap,
@@ -46,7 +48,7 @@ pub(crate) async fn resolve(
             Ok::<_, PortError>(SocketAddr::new(host, port))
         })
     };
-    let hosts = resolve_host(name, listen).await?;
+    let hosts = resolve_host(network, name, listen).await?;
     let (address, _) = select_ok(hosts.into_iter().map(with_port)).await?;
     let name = name.clone();
     Ok(Target::Node(Contact { name, address }))
@@ -55,13 +57,16 @@ pub(crate) async fn resolve(
 /// The addresses of a node name's host. There is at least one, and those that `listen` can reach
 /// come first.
 pub(crate) async fn resolve_host(
+    network: &dyn Network,
     name: &NodeName,
     listen: IpAddr,
 ) -> Result<Vec<IpAddr>, ResolveError> {
-    let mut hosts = lookup(name).await.map_err(|cause| ResolveError::Host {
-        name: name.clone(),
-        cause,
-    })?;
+    let mut hosts = lookup(network, name)
+        .await
+        .map_err(|cause| ResolveError::Host {
+            name: name.clone(),
+            cause,
+        })?;
     hosts.sort_by_key(|host| !serves_family(listen, *host));
     Ok(hosts)
 }
@@ -71,12 +76,13 @@ mod tests {
     use std::assert_matches;
 
     use super::*;
+    use crate::net::network::Udp;
     use crate::net::port_map::PortRule;
 
     const V4: &str = "127.0.0.1";
 
     async fn resolve(text: &str) -> Result<Target, ResolveError> {
-        super::resolve(&text.parse().unwrap(), V4.parse().unwrap(), &PortRule).await
+        super::resolve(&Udp, &text.parse().unwrap(), V4.parse().unwrap(), &PortRule).await
     }
 
     #[tokio::test]

@@ -9,6 +9,7 @@ use tokio::time::timeout;
 use super::{Target, TargetError};
 use crate::links::diagnose::{Check, Diagnosis};
 use crate::net::address::lookup_host;
+use crate::net::network::{Network, Udp};
 use crate::net::peer::Peer;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -17,11 +18,14 @@ const ADDRESSES_MAX: usize = 32;
 
 impl Target {
     /// The addresses of [`Target::endpoint`], in the resolver's order.
-    pub(crate) async fn addresses(&self) -> Result<Vec<SocketAddr>, TargetError> {
+    pub(crate) async fn addresses(
+        &self,
+        network: &dyn Network,
+    ) -> Result<Vec<SocketAddr>, TargetError> {
         let Some((host, port)) = self.endpoint() else {
             return Ok(Vec::new());
         };
-        match lookup_host(host.clone(), ADDRESSES_MAX).await {
+        match lookup_host(network, host.clone(), ADDRESSES_MAX).await {
             Ok(ips) => Ok(ips.into_iter().map(|ip| (ip, port).into()).collect()),
             Err(cause) => Err(TargetError::of_host(format!(
                 "cannot resolve {host} ({cause}): {}",
@@ -39,16 +43,28 @@ impl Target {
     where
         F: Future<Output = Option<Diagnosis>>,
     {
+        self.locate_on(&Udp, diagnose).await
+    }
+
+    /// Like [`Target::locate_with`], with the host names of a node's network.
+    pub(crate) async fn locate_on<F>(
+        &self,
+        network: &dyn Network,
+        diagnose: impl Fn(Peer) -> F,
+    ) -> Result<Peer, TargetError>
+    where
+        F: Future<Output = Option<Diagnosis>>,
+    {
         let probe = |peer: Peer| {
             let diagnosis = timeout(PROBE_TIMEOUT, diagnose(peer));
             async move { diagnosis.await.ok().flatten() }
         };
         let addresses = match self {
             Self::Peer(peer) => return Ok(peer.clone()),
-            Self::Domain(..) | Self::NameAt(..) => self.addresses().await?,
+            Self::Domain(..) | Self::NameAt(..) => self.addresses(network).await?,
             Self::Word(name) => {
                 let local = Peer::Name(name.clone());
-                let addresses = self.addresses().await.unwrap_or_default();
+                let addresses = self.addresses(network).await.unwrap_or_default();
                 let runs = |found: Diagnosis| found.answered.as_ref() == Some(name);
                 if addresses.is_empty() || probe(local.clone()).await.is_some_and(runs) {
                     return Ok(local);

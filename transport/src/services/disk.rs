@@ -145,8 +145,11 @@ impl Disk {
         self.not_before = now + BATCH_INTERVAL;
         let backups = std::mem::take(&mut self.backups);
         let write = shared.disk.begin(&shared.tasks, DataFile::Keys);
-        self.state = State::Writing(shared.tasks.spawn_blocking(move || {
-            let result = log.write(cluster, backups, record.as_ref(), notes);
+        self.state = State::Writing(shared.tasks.spawn_write(move |admitted| {
+            let result = match admitted {
+                Ok(()) => log.write(cluster, backups, record.as_ref(), notes),
+                Err(cause) => Err(log.on_refused(backups, record.as_ref(), cause)),
+            };
             write.end(&result);
             (log, result)
         }));

@@ -195,7 +195,12 @@ pub(crate) async fn attempt(
     file: PathBuf,
     write: impl FnOnce() -> Result<(), StoreError> + Send + 'static,
 ) -> Result<(), StoreError> {
-    let ended = tasks.spawn_blocking(write).await;
+    let refused = file.clone();
+    let write = move |admitted: io::Result<()>| {
+        admitted.map_err(failed("write", &refused))?;
+        write()
+    };
+    let ended = tasks.spawn_write(write).await;
     ended.map_err(|error| {
         if error.is_panic() {
             WriteFault::Panicked.at(&file)

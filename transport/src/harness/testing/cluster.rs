@@ -5,6 +5,7 @@ use std::error::Error;
 use std::fmt;
 use std::net::IpAddr;
 use std::ops::Index;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use convoke_core::voting::Bootstrap;
@@ -20,7 +21,7 @@ use crate::net::faults::FaultHandle;
 use crate::node::Node;
 use crate::options::Options;
 use crate::secret::Secret;
-use crate::services::Phase;
+use crate::services::{Phase, lock};
 
 /// The maximum number of hosts in a [`Cluster`]. In a cluster of this size, every member is a voter.
 pub const HOSTS_MAX: usize = 100;
@@ -33,10 +34,9 @@ const POLL: Duration = Duration::from_millis(10);
 /// Hosts on an in-memory network with a latency of 1 ms. `cluster[n]` is [`Host`] `n`, from 0.
 ///
 /// Dropping the cluster kills its nodes and deletes their data.
-#[derive(Debug)]
 pub struct Cluster {
     hosts: Vec<Host>,
-    faults: FaultHandle,
+    switch: Arc<Switch>,
 }
 
 impl Cluster {
@@ -55,7 +55,7 @@ impl Cluster {
             "a cluster has at most {HOSTS_MAX} hosts, not {size}"
         );
         let faults = FaultHandle::new(u64::from_le_bytes(random()));
-        let (switch, secret) = (Switch::new(faults.clone()), Secret::generate());
+        let (switch, secret) = (Switch::new(faults), Secret::generate());
         let wall = SystemTime::now();
         let host = |n: usize| {
             let ip = IpAddr::from([127, 0, 0, n as u8 + 1]);
@@ -67,7 +67,7 @@ impl Cluster {
             )
         };
         let hosts = (0..size).map(host).collect();
-        let cluster = Self { hosts, faults };
+        let cluster = Self { hosts, switch };
         cluster.set_seeds(0..size.min(SEEDS));
         cluster
     }
@@ -114,6 +114,14 @@ impl Cluster {
         }
     }
 
+    /// Lets a host name resolve to the addresses of these hosts, or with none not at all. A node whose own
+    /// name has such a host name needs [`Options::listen_ip`].
+    #[doc(alias("dns", "lookup"))]
+    pub fn set_host_name(&self, domain: &str, hosts: impl IntoIterator<Item = usize>) {
+        let addresses = hosts.into_iter().map(|n| self[n].address().ip()).collect();
+        lock(&self.switch.records).insert(domain.to_owned(), addresses);
+    }
+
     /// [Starts](Host::start) a node on each host that has none, all at the same time. Not cancel safe.
     ///
     /// # Errors
@@ -142,18 +150,19 @@ impl Cluster {
         let side: Vec<_> = hosts.into_iter().map(|n| self[n].address()).collect();
         let all = self.hosts.iter().map(Host::address);
         let rest = all.filter(|address| !side.contains(address)).collect();
-        self.faults.cut(&[side, rest]);
+        self.faults().cut(&[side, rest]);
     }
 
     /// Removes all network faults. A host that is powered off stays off.
     pub fn heal(&self) {
-        self.faults.heal();
+        self.faults().heal();
+        self.switch.widen_links();
     }
 
     /// The network's faults: loss, delay, one-way cuts and partitions with more than two sides.
     /// Name a host by its [`Host::address`].
     pub fn faults(&self) -> &FaultHandle {
-        &self.faults
+        &self.switch.faults
     }
 
     /// Waits until `condition` holds for all running nodes at once, and returns the time that this
@@ -201,6 +210,15 @@ impl Cluster {
                 && nodes.iter().all(agrees)
         })
         .await
+    }
+}
+
+impl fmt::Debug for Cluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Cluster")
+            .field("hosts", &self.hosts)
+            .field("faults", self.faults())
+            .finish()
     }
 }
 

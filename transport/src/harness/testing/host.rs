@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -16,6 +17,7 @@ use super::network::HostNetwork;
 use super::seeds::SeedSource;
 use crate::discovery::{Seed, Strategy};
 use crate::error::StartError;
+use crate::host::runtime::virtual_host::run_on;
 use crate::net::network::Network;
 use crate::node::Node;
 use crate::options::Options;
@@ -161,6 +163,7 @@ impl Host {
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
         let has_panicked = self.has_panicked.clone();
+        let task = run_on(self.network.hardware.clone(), task);
         let task = tokio::spawn(AssertUnwindSafe(task).catch_unwind().map(move |outcome| {
             outcome.unwrap_or_else(|panic| {
                 has_panicked.store(true, Relaxed);
@@ -176,6 +179,7 @@ impl Host {
     /// Stops the node [gracefully](Node::shutdown), if it runs. The application's tasks run until
     /// the node has ended.
     pub async fn stop(&self) {
+        self.resume();
         if let Some(node) = self.running() {
             node.shutdown().await;
         }
@@ -191,10 +195,38 @@ impl Host {
     }
 
     /// Like [`Host::kill`], but the host also falls silent until the next start. The other members
-    /// detect the failure only by timeouts. Completed writes stay on the disk.
+    /// detect the failure only by timeouts. Completed writes stay on the disk, and those that
+    /// wait for a [slow disk](Host::set_disk_delay) are lost.
     pub async fn power_off(&self) {
         self.network.set_power(false);
         self.kill().await;
+    }
+
+    /// Freezes the node and the application's tasks, like SIGSTOP. Packets wait in its sockets, and the clock
+    /// runs on. The pause ends with [`Host::resume`], a stop or a kill.
+    pub fn pause(&self) {
+        self.network.hardware.pause();
+    }
+
+    /// Ends a [pause](Host::pause).
+    pub fn resume(&self) {
+        self.network.hardware.resume();
+    }
+
+    /// Makes the running node's later writes of its state, keys and tags fail as on a full disk, or succeed again.
+    pub fn set_disk_full(&self, is_full: bool) {
+        lock(&self.network.hardware.disk).is_full = is_full;
+    }
+
+    /// Delays each of the running node's later writes of its state, keys and tags.
+    pub fn set_disk_delay(&self, delay: Duration) {
+        lock(&self.network.hardware.disk).delay = delay;
+    }
+
+    /// Limits the host's link in each direction, until [`Cluster::heal`](super::Cluster::heal). A packet waits
+    /// for the link for up to 200 ms, and is otherwise lost.
+    pub fn limit_bandwidth(&self, bytes_per_second: NonZeroU32) {
+        self.network.limit_bandwidth(bytes_per_second);
     }
 
     /// Deletes the host's data directory, so that the next start is that of a replacement with an
@@ -231,6 +263,16 @@ impl Host {
         self.seeds.change(|answer| answer.is_failing = is_failing);
     }
 
+    /// Delays this host's later lookups of the [cluster's host names](super::Cluster::set_host_name).
+    pub fn set_lookup_delay(&self, delay: Duration) {
+        lock(&self.network.resolver.faults).delay = delay;
+    }
+
+    /// Makes those lookups fail, or succeed again.
+    pub fn set_lookups_failing(&self, is_failing: bool) {
+        lock(&self.network.resolver.faults).is_failing = is_failing;
+    }
+
     /// The host's time of day. It starts at the system's time and advances with Tokio's clock.
     pub fn wall_clock(&self) -> SystemTime {
         self.network.wall_clock()
@@ -247,6 +289,7 @@ impl Host {
         let node = lock(&self.node).take();
         node.iter().for_each(Node::abort);
         lock(&self.tasks).drain(..).for_each(|task| task.abort());
+        self.resume();
         node
     }
 }

@@ -28,7 +28,10 @@
 //! and lists what is not simulated.
 
 mod cluster;
+mod hardware;
 mod host;
+mod names;
+mod narrow_link;
 mod network;
 mod seeds;
 

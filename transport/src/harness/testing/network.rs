@@ -7,17 +7,23 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
 use std::io::{self, ErrorKind, IoSliceMut};
 use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroU32;
 use std::ops::RangeInclusive;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::{Duration, SystemTime};
 
+use convoke_discovery::BoxFuture;
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, UdpPoller};
 use tokio::time::Instant;
 
+use super::hardware::Hardware;
+use super::names::{Records, Resolver};
+use super::narrow_link::NarrowLink;
 use crate::host::runtime::timer::Timer;
+use crate::host::runtime::virtual_host::VirtualHost;
 use crate::net::faults::FaultHandle;
 use crate::net::network::Network;
 use crate::services::lock;
@@ -34,6 +40,7 @@ const EPHEMERAL_PORTS: RangeInclusive<u16> = 32_768..=60_999;
 /// The network that all hosts of a cluster share.
 pub(super) struct Switch {
     pub(super) faults: FaultHandle,
+    pub(super) records: Arc<Records>,
     ports: Mutex<Ports>,
 }
 
@@ -41,6 +48,8 @@ pub(super) struct Switch {
 struct Ports {
     bound: HashMap<SocketAddr, Inbox>,
     powered_off: HashSet<IpAddr>,
+    uplinks: HashMap<IpAddr, NarrowLink>,
+    downlinks: HashMap<IpAddr, NarrowLink>,
     /// Orders datagrams with the same arrival time.
     sent: u64,
     /// Free ports are taken in turn, so that late datagrams do not reach a new socket.
@@ -62,8 +71,18 @@ enum Arrival {
 
 impl Switch {
     pub(super) fn new(faults: FaultHandle) -> Arc<Self> {
-        let ports = Mutex::default();
-        Arc::new(Self { faults, ports })
+        Arc::new(Self {
+            faults,
+            records: Arc::default(),
+            ports: Mutex::default(),
+        })
+    }
+
+    /// Gives every host its unlimited link back.
+    pub(super) fn widen_links(&self) {
+        let mut ports = lock(&self.ports);
+        ports.uplinks.clear();
+        ports.downlinks.clear();
     }
 
     fn send(&self, from: SocketAddr, to: SocketAddr, contents: &[u8]) {
@@ -78,7 +97,12 @@ impl Switch {
             let delay = self.faults.transit(from, to)?;
             at.checked_add(delay.saturating_add(LATENCY))
         };
-        let Some(at) = cross(from, to, Instant::now()) else {
+        let narrow = |link: Option<&mut NarrowLink>, at| {
+            link.map_or(Some(at), |link| link.cross(at, contents.len()))
+        };
+        let sent = narrow(ports.uplinks.get_mut(&from.ip()), Instant::now());
+        let crossed = sent.and_then(|at| cross(from, to, at));
+        let Some(at) = crossed.and_then(|at| narrow(ports.downlinks.get_mut(&to.ip()), at)) else {
             return;
         };
         if ports.bound.contains_key(&to) {
@@ -121,6 +145,8 @@ impl Ports {
 /// One host's attachment to the network.
 pub(super) struct HostNetwork {
     pub(super) ip: IpAddr,
+    pub(super) hardware: Arc<Hardware>,
+    pub(super) resolver: Resolver,
     switch: Arc<Switch>,
     /// The wall clock's reading at an instant.
     clock: Mutex<(SystemTime, Instant)>,
@@ -128,8 +154,20 @@ pub(super) struct HostNetwork {
 
 impl HostNetwork {
     pub(super) fn new(switch: Arc<Switch>, ip: IpAddr, wall: SystemTime) -> Arc<Self> {
-        let clock = Mutex::new((wall, Instant::now()));
-        Arc::new(Self { ip, switch, clock })
+        Arc::new(Self {
+            ip,
+            hardware: Arc::default(),
+            resolver: Resolver::new(switch.records.clone()),
+            switch,
+            clock: Mutex::new((wall, Instant::now())),
+        })
+    }
+
+    pub(super) fn limit_bandwidth(&self, bytes_per_second: NonZeroU32) {
+        let ports = &mut *lock(&self.switch.ports);
+        for links in [&mut ports.uplinks, &mut ports.downlinks] {
+            links.insert(self.ip, NarrowLink::new(bytes_per_second));
+        }
     }
 
     /// A host that is off sends nothing, not even a refusal, and receives nothing.
@@ -175,6 +213,10 @@ impl Network for HostNetwork {
         self.open(SocketAddr::new(ip, 0), true).map(Some)
     }
 
+    fn lookup<'a>(&'a self, domain: &'a str) -> BoxFuture<'a, io::Result<Vec<IpAddr>>> {
+        Box::pin(self.resolver.lookup(domain))
+    }
+
     fn wall_clock(&self) -> SystemTime {
         let (wall, at) = *lock(&self.clock);
         wall + at.elapsed()
@@ -182,6 +224,10 @@ impl Network for HostNetwork {
 
     fn is_virtual(&self) -> bool {
         true
+    }
+
+    fn virtual_host(&self) -> Option<Arc<dyn VirtualHost>> {
+        Some(self.hardware.clone())
     }
 }
 

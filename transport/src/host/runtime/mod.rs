@@ -6,6 +6,7 @@ pub(crate) mod clock;
 pub(crate) mod tasks;
 pub(crate) mod timeout;
 pub(crate) mod timer;
+pub(crate) mod virtual_host;
 
 use ring::rand::{SecureRandom, SystemRandom};
 

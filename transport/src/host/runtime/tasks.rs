@@ -16,12 +16,14 @@ use std::time::{Duration, Instant};
 use convoke_discovery::blocking::{BLOCKING_TIMEOUT, Pool, Threads};
 use dashmap::DashMap;
 use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime};
 use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, Id, JoinHandle};
 use tokio_util::task::TaskTracker;
 
 use crate::host::runtime::timer::Timer;
+use crate::host::runtime::virtual_host::{VirtualHost, run_on};
 
 /// The threads for a node's files, large maps and address checks. Only a node with files has work that can
 /// hang, and that node [reserves](Tasks::reserve_thread) a thread.
@@ -42,6 +44,7 @@ struct Inner {
     home: Handle,
     /// Absent if blocking work must not run on other threads.
     pool: Option<Pool>,
+    virtual_host: Option<Arc<dyn VirtualHost>>,
     tracker: TaskTracker,
     quic: DashMap<Id, AbortHandle>,
     own: DashMap<Id, AbortHandle>,
@@ -66,16 +69,22 @@ enum Kind {
 impl Tasks {
     /// An empty set, whose tasks will run on the current runtime. Without `uses_threads`, blocking
     /// work runs in ordinary tasks, in an order that a test can replay.
-    pub(crate) fn new(uses_threads: bool) -> Self {
+    pub(crate) fn on(virtual_host: Option<Arc<dyn VirtualHost>>, uses_threads: bool) -> Self {
         Self(Arc::new(Inner {
             home: Handle::current(),
             pool: uses_threads.then(|| Pool::new(WORKERS)),
+            virtual_host,
             tracker: TaskTracker::new(),
             quic: DashMap::new(),
             own: DashMap::new(),
             ended: AtomicBool::new(false),
             failure: OnceLock::new(),
         }))
+    }
+
+    #[cfg(test)]
+    pub(crate) fn new(uses_threads: bool) -> Self {
+        Self::on(None, uses_threads)
     }
 
     pub(crate) fn uses_threads(&self) -> bool {
@@ -141,6 +150,24 @@ impl Tasks {
         })
     }
 
+    /// Like [`Tasks::spawn_blocking`], for a write to the data directory. If its argument is an error, the
+    /// disk has refused the write, and `write` must fail with that error.
+    pub(crate) fn spawn_write<T: Send + 'static>(
+        &self,
+        write: impl FnOnce(io::Result<()>) -> T + Send + 'static,
+    ) -> JoinHandle<T> {
+        let host = self.0.virtual_host.as_ref();
+        let Some(admission) = host.and_then(|host| host.admit_write()) else {
+            return self.spawn_blocking(|| write(Ok(())));
+        };
+        let (admit, admitted) = tokio::sync::oneshot::channel();
+        self.spawn(admission.map(|result| drop(admit.send(result))));
+        // A write that still waits when the node is aborted is lost, as in a power failure.
+        let lost = |_| Err(io::ErrorKind::Interrupted.into());
+        let written = admitted.map(move |result| write(result.unwrap_or_else(lost)));
+        self.0.tracker.spawn_on(written, &self.0.home)
+    }
+
     /// A runtime for Quinn that spawns its tasks into this set.
     pub(crate) fn runtime(&self) -> Arc<dyn Runtime> {
         Arc::new(TrackedRuntime {
@@ -179,7 +206,10 @@ impl Tasks {
         };
         // Uses `map`, because an `async` block would store the task's future twice.
         let task = task.map(move |()| drop(tracked));
-        let handle = self.0.home.spawn(self.0.tracker.track_future(task));
+        let handle = match &self.0.virtual_host {
+            Some(host) => self.0.spawn_on_virtual(host, Box::pin(task)),
+            None => self.0.tracker.spawn_on(task, &self.0.home),
+        };
         let table = self.0.table(kind);
         table.insert(handle.id(), handle.abort_handle());
         // The task may have ended before it was inserted.
@@ -193,6 +223,16 @@ impl Tasks {
 }
 
 impl Inner {
+    /// Takes a box, so that its code is not repeated for each type of task.
+    fn spawn_on_virtual(
+        &self,
+        host: &Arc<dyn VirtualHost>,
+        task: BoxFuture<'static, ()>,
+    ) -> JoinHandle<()> {
+        let task = run_on(host.clone(), task);
+        self.tracker.spawn_on(task, &self.home)
+    }
+
     fn table(&self, kind: Kind) -> &DashMap<Id, AbortHandle> {
         match kind {
             Kind::Quic => &self.quic,

@@ -131,7 +131,7 @@ impl Diagnoser<'_> {
     }
 
     async fn hosts(&self, name: &NodeName) -> Result<Vec<IpAddr>, ResolveError> {
-        resolve_host(name, self.local()).await
+        resolve_host(self.network, name, self.local()).await
     }
 }
 

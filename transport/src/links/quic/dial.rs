@@ -76,7 +76,11 @@ impl Dials {
         engine: &EngineConfig,
     ) -> Self {
         Self {
-            candidates: Arc::new(Candidates::new(ports, shared.tasks.clone())),
+            candidates: Arc::new(Candidates::new(
+                shared.network.clone(),
+                ports,
+                shared.tasks.clone(),
+            )),
             named: shared.identity.client_config(GOSSIP_ALPN),
             unnamed: shared
                 .identity

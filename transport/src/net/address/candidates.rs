@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::lookup;
 use crate::host::runtime::tasks::Tasks;
 use crate::host::runtime::timeout::within;
+use crate::net::network::Network;
 use crate::net::port_map::PortMap;
 
 /// Minimum time between two lookups for one peer.
@@ -31,6 +32,7 @@ const PEERS_MAX: usize = 4096;
 pub(crate) struct Candidates {
     cache: DashMap<NodeId, Entry>,
     lookups: Arc<Semaphore>,
+    network: Arc<dyn Network>,
     ports: Arc<dyn PortMap>,
     tasks: Tasks,
 }
@@ -42,10 +44,11 @@ struct Entry {
 }
 
 impl Candidates {
-    pub(crate) fn new(ports: Arc<dyn PortMap>, tasks: Tasks) -> Self {
+    pub(crate) fn new(network: Arc<dyn Network>, ports: Arc<dyn PortMap>, tasks: Tasks) -> Self {
         Self {
             cache: DashMap::new(),
             lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)),
+            network,
             ports,
             tasks,
         }
@@ -94,7 +97,7 @@ impl Candidates {
     }
 
     async fn resolve(&self, peer: &Contact) -> Option<Vec<SocketAddr>> {
-        let hosts = lookup(&peer.name).await.ok()?;
+        let hosts = lookup(&*self.network, &peer.name).await.ok()?;
         let addresses = hosts.into_iter().map(|host| async move {
             let port = match self.ports.is_fixed() {
                 true => peer.address.port(),

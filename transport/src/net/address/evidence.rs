@@ -31,6 +31,7 @@ use futures_util::future::join_all;
 use super::interfaces::{Assigned, Interfaces, source_towards};
 use super::lookup_host;
 use crate::host::runtime::timeout::within;
+use crate::net::network::Udp;
 
 /// How long a choice waits for name lookups. It then goes on without the late ones.
 const LOOKUP_WAIT: Duration = Duration::from_secs(1);
@@ -54,7 +55,7 @@ impl Evidence {
     /// Adds the signs that take lookups. Sends nothing to the peers.
     pub(super) async fn gather(&mut self, name: &NodeName, peers: &[Host], machine: &Interfaces) {
         let resolve = async |host: Host| {
-            let found = within(LOOKUP_WAIT, lookup_host(host.clone(), ADDRESSES_MAX)).await;
+            let found = within(LOOKUP_WAIT, lookup_host(&Udp, host.clone(), ADDRESSES_MAX)).await;
             if found.is_none() {
                 tracing::warn!(node = %name, "choosing among equal addresses without {host}: its lookup took over {LOOKUP_WAIT:?}");
             }

@@ -1,14 +1,14 @@
-//! Host name lookups through the system resolver.
+//! Host name lookups, with a timeout and a limit on the addresses.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use convoke_core::{Host, NodeName};
-use convoke_discovery::blocking;
 use tokio::time::timeout;
 
 use crate::host::shortage::Shortage;
+use crate::net::network::Network;
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
 /// Addresses kept per family for one node. Further ones are ignored.
@@ -40,24 +40,31 @@ impl From<io::Error> for LookupError {
 
 /// Resolves the host in a node name. Returns at least one address, in the resolver's order, or the
 /// reason for the failure.
-pub(crate) async fn lookup(name: &NodeName) -> Result<Vec<IpAddr>, LookupError> {
-    lookup_host(name.host(), ADDRESSES_MAX).await
+pub(crate) async fn lookup(
+    network: &dyn Network,
+    name: &NodeName,
+) -> Result<Vec<IpAddr>, LookupError> {
+    lookup_host(network, name.host(), ADDRESSES_MAX).await
 }
 
 /// Like [`lookup`], for any host, with at most `limit` addresses per family.
-pub(crate) async fn lookup_host(host: Host, limit: usize) -> Result<Vec<IpAddr>, LookupError> {
+pub(crate) async fn lookup_host(
+    network: &dyn Network,
+    host: Host,
+    limit: usize,
+) -> Result<Vec<IpAddr>, LookupError> {
     let domain = match host {
         Host::Ip(ip) => return Ok(vec![ip]),
         Host::Domain(domain) => domain,
     };
-    let found = timeout(LOOKUP_TIMEOUT, blocking::lookup(&domain, 0))
+    let found = timeout(LOOKUP_TIMEOUT, network.lookup(&domain))
         .await
         .map_err(|_| {
             let text = format!("no response within {LOOKUP_TIMEOUT:?}");
             io::Error::new(io::ErrorKind::TimedOut, text)
         })??;
     let mut addresses: Vec<IpAddr> = Vec::new();
-    for ip in found.iter().map(SocketAddr::ip) {
+    for ip in found {
         let family = addresses
             .iter()
             .filter(|kept| kept.is_ipv4() == ip.is_ipv4());

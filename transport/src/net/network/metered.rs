@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
 use std::time::SystemTime;
 
+use convoke_discovery::BoxFuture;
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, UdpPoller};
 
@@ -58,6 +59,10 @@ impl Network for Metered {
 
     fn bind_probe(&self, ip: IpAddr) -> io::Result<Option<Arc<dyn AsyncUdpSocket>>> {
         self.inner.bind_probe(ip)
+    }
+
+    fn lookup<'a>(&'a self, domain: &'a str) -> BoxFuture<'a, io::Result<Vec<IpAddr>>> {
+        self.inner.lookup(domain)
     }
 
     fn wall_clock(&self) -> SystemTime {

@@ -9,10 +9,12 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use convoke_discovery::{BoxFuture, blocking};
 use quinn::udp::Transmit;
 use quinn::{AsyncUdpSocket, Runtime, TokioRuntime};
 use socket2::SockRef;
 
+use crate::host::runtime::virtual_host::VirtualHost;
 use dead_hosts::DeadHosts;
 use metered::{MeteredSocket, Traffic};
 
@@ -74,6 +76,18 @@ pub trait Network: fmt::Debug + Send + Sync + 'static {
         Ok(None)
     }
 
+    /// The addresses of a peer's or a seed's host name. Default: those from the system's resolver, which
+    /// also resolves the node's own name if no setting gives its address.
+    ///
+    /// # Errors
+    /// If the name does not resolve.
+    fn lookup<'a>(&'a self, domain: &'a str) -> BoxFuture<'a, io::Result<Vec<IpAddr>>> {
+        Box::pin(async move {
+            let found = blocking::lookup(domain, 0).await?;
+            Ok(found.iter().map(SocketAddr::ip).collect())
+        })
+    }
+
     /// The time of day on the node's host. Default: the system clock. A network that runs in
     /// virtual time overrides it, because incarnations, fencing tokens and the order of writes
     /// derive from this clock. Certificates are always checked against the system clock.
@@ -86,6 +100,12 @@ pub trait Network: fmt::Debug + Send + Sync + 'static {
     /// files in ordinary tasks, and polls its credential files.
     fn is_virtual(&self) -> bool {
         false
+    }
+
+    /// The processor and the disk of a host of `convoke::testing`.
+    #[doc(hidden)]
+    fn virtual_host(&self) -> Option<Arc<dyn VirtualHost>> {
+        None
     }
 }
 

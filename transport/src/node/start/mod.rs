@@ -80,7 +80,10 @@ pub(crate) fn start(
 
 async fn assemble(mut options: Options) -> Result<(Started, Subscription), StartError> {
     options.validate()?;
-    let tasks = Tasks::new(!options.network.is_virtual());
+    let tasks = Tasks::on(
+        options.network.virtual_host(),
+        !options.network.is_virtual(),
+    );
     let claim = Claim::make(&options, &tasks).await?;
     // This runs if the start fails or is cancelled.
     let undo = DropGuard::new((tasks.clone(), claim.clone()), |(tasks, claim)| {

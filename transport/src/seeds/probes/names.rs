@@ -100,7 +100,7 @@ impl Names {
 
 async fn look_up(shared: Arc<Shared>, seeds: Arc<SeedTable>, seed: Target, host: Host) {
     // Discovery reports a name that does not resolve.
-    let ips = lookup_host(host.clone(), SEEDS_MAX)
+    let ips = lookup_host(&*shared.network, host.clone(), SEEDS_MAX)
         .await
         .unwrap_or_default();
     let (port, local) = (address_of(&seed).port(), shared.bound().gossip.ip());

@@ -211,9 +211,7 @@ impl KvLog {
         record: Option<&Record>,
         notes: Notes,
     ) -> Result<(), StoreError> {
-        self.unwritten_backups.extend(backups);
-        // If the notes fail, the record is lost too, and the next one must be a snapshot.
-        self.has_failed |= record.is_some();
+        self.begin_write(backups, record);
         if !notes.missing.is_empty() {
             self.write_notes(notes.clone())?;
         }
@@ -221,6 +219,23 @@ impl KvLog {
             self.write_record(cluster, record)?;
         }
         self.write_notes(notes)
+    }
+
+    /// Like a [write](Self::write) that fails at its first step.
+    pub(crate) fn on_refused(
+        &mut self,
+        backups: Vec<Backup>,
+        record: Option<&Record>,
+        cause: io::Error,
+    ) -> StoreError {
+        self.begin_write(backups, record);
+        failed("write", &self.dir.join(FILE))(cause)
+    }
+
+    fn begin_write(&mut self, backups: Vec<Backup>, record: Option<&Record>) {
+        self.unwritten_backups.extend(backups);
+        // If any step fails, the record is lost, and the next one must be a snapshot.
+        self.has_failed |= record.is_some();
     }
 
     fn write_notes(&mut self, notes: Notes) -> Result<(), StoreError> {

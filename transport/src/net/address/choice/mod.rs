@@ -9,6 +9,7 @@ use super::evidence::{Evidence, PEERS_MAX};
 use super::interfaces::{Assigned, wildcard};
 use super::rank::Rank;
 use super::{AddressError, Interface, Interfaces, lookup, serves_family};
+use crate::net::network::Udp;
 
 /// The address settings of a node.
 #[derive(Clone, Debug)]
@@ -97,7 +98,7 @@ impl Policy {
         };
         let resolved = match self.by_settings(machine)? {
             Some(_) => Ok(Vec::new()),
-            None => lookup(&self.name).await,
+            None => lookup(&Udp, &self.name).await,
         };
         let choice = self.decide(machine, resolved.clone())?;
         if !self.is_contested(choice, machine, resolved.as_deref().unwrap_or_default()) {

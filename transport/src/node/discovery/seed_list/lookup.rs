@@ -146,7 +146,7 @@ struct Found {
 /// Like [`Target::addresses`]. The system resolver does not report a lookup that has failed in one family
 /// alone, so a host with addresses only in the other one counts as unresolved.
 async fn usable_addresses(node: &Node, target: &Target) -> Result<Vec<SocketAddr>, TargetError> {
-    let addresses = target.addresses().await?;
+    let addresses = target.addresses(&*node.0.started.shared.network).await?;
     let is_usable = |it: &SocketAddr| serves_family(node.gossip_address().ip(), it.ip());
     match (target.endpoint(), addresses.first()) {
         (Some((Host::Domain(host), _)), Some(first)) if !addresses.iter().any(is_usable) => {
@@ -161,15 +161,15 @@ async fn usable_addresses(node: &Node, target: &Target) -> Result<Vec<SocketAddr
 
 /// Like [`Node::locate`]. A new node waits for a silent seed, so it checks whether the port is closed.
 async fn locate(node: &Node, target: &Target) -> Result<Peer, TargetError> {
+    let shared = &node.0.started.shared;
+    let network = &*shared.network;
     let mut found = node.locate(target).await;
     if let Err(error) = &mut found
         && error.is_silent
         && node.view().uncertainty() == Some(Uncertainty::NotReached)
-        && let Ok(addresses) = target.addresses().await
+        && let Ok(addresses) = target.addresses(network).await
     {
-        let shared = &node.0.started.shared;
         let local = shared.bound().gossip;
-        let network = &*shared.network;
         let is_closed = |at| async move {
             network.carries_port_check(local, at) && is_refused(network, local.ip(), at).await
         };
