@@ -2,6 +2,7 @@
 
 mod absent;
 mod acknowledging;
+mod campaign;
 mod commands;
 mod common;
 mod credentials;

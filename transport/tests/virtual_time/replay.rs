@@ -1,123 +1,13 @@
-//! Under `tests/replay`, a test is a function of its seed.
+//! An application can use `tests/replay` as its guide says. The campaign checks that a replay is exact.
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
-use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
 use std::{env, fs};
-
-use convoke::elections::LEASE_DEFAULT;
-use convoke::testing::{Cluster, Host};
-use convoke::{Node, StartError};
-use fastrand::Rng;
-use tokio::time::{Instant, sleep};
-
-use crate::common::{ms, secs};
 
 const TOOLS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests");
 const GUIDE: &str = include_str!("../../docs/testing.md");
-const HOSTS: usize = 5;
-
-#[expect(clippy::print_stdout, reason = "another test compares the output")]
-fn trace(began: Instant, node: &Node, what: impl std::fmt::Debug) {
-    println!("trace {:?} {} {what:?}", began.elapsed(), node.name());
-}
-
-/// Starts a node with an application that writes a key while it leads, and traces all that they see.
-async fn start(host: &Host, began: Instant) {
-    let start = async |options| {
-        let (node, mut events) = Node::start_subscribed(options).await?;
-        let subscriber = node.clone();
-        host.spawn(async move {
-            while let Some(event) = events.next().await {
-                trace(began, &subscriber, event);
-            }
-        });
-        node.discover(host.discovery());
-        Ok::<_, StartError>(node)
-    };
-    let node = host.start_with(start).await.unwrap();
-    host.spawn(async move {
-        while let Ok(leadership) = node.campaign(&"job".parse().unwrap(), LEASE_DEFAULT).await {
-            while leadership.is_valid() {
-                let before = node.kv().get("token").await;
-                let written = node.kv().put("token", leadership.token().to_string()).await;
-                trace(began, &node, ("leads", leadership.token(), before, written));
-                sleep(ms(700)).await;
-            }
-        }
-    });
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_random_history_ends_in_one_cluster() {
-    let mut rng = Rng::with_seed(RandomState::new().hash_one(()));
-    let (cluster, began) = (Cluster::new(HOSTS), Instant::now());
-    let mut steps = [0, 1, 2, 3, 4, 5].repeat(2);
-    rng.shuffle(&mut steps);
-    for host in cluster.hosts() {
-        start(host, began).await;
-    }
-    cluster.converged(secs(2)).await.unwrap();
-    for step in steps {
-        let (n, pause) = (rng.usize(..HOSTS), ms(rng.u64(..12_000)));
-        match step {
-            0 => cluster[n].kill().await,
-            1 => cluster[n].power_off().await,
-            2 => cluster[n].stop().await,
-            3 => cluster.cut_off([n, rng.usize(..HOSTS)]),
-            4 => cluster.faults().set_loss(0.3 * rng.f64()),
-            _ => cluster.heal(),
-        }
-        sleep(pause).await;
-        if cluster[n].running().is_none() {
-            start(&cluster[n], began).await;
-        }
-    }
-    cluster.heal();
-    cluster.converged(secs(40)).await.unwrap();
-    for node in cluster.nodes() {
-        trace(
-            began,
-            &node,
-            (node.stats().bytes_sent, node.view().fingerprint()),
-        );
-    }
-}
-
-#[test]
-fn one_seed_gives_one_trace_and_another_seed_another() {
-    // All run at once, so that they disturb each other's timing.
-    let runs = [1, 1, 1, 2, 2, 2, 3, 3].map(|seed: u8| {
-        Command::new(format!("{TOOLS}/replay"))
-            .arg(env::current_exe().unwrap())
-            .args(["replay::a_random_history", "--nocapture"])
-            .env("TESTS_SEED", seed.to_string())
-            .env_remove("TESTS_SEEDS")
-            .stdout(Stdio::piped())
-            .spawn()
-            .map(|run| (seed, run))
-            .unwrap()
-    });
-    let traces = runs.map(|(seed, run)| {
-        let output = run.wait_with_output().unwrap();
-        let trace = lines(&output, "trace ");
-        assert!(output.status.success(), "seed {seed}");
-        for word in ["MemberFailed", "MemberLeft", "leads"] {
-            assert!(trace.iter().any(|line| line.contains(word)), "no {word}");
-        }
-        (seed, trace)
-    });
-    for ((seed, trace), (next_seed, next)) in traces.iter().zip(&traces[1..]) {
-        let difference = trace.iter().zip(next).find(|(one, other)| one != other);
-        assert_eq!(
-            trace == next,
-            seed == next_seed,
-            "seed {seed}: {difference:#?}"
-        );
-    }
-}
 
 /// The rest of each line of the standard output that contains `marker`.
 fn lines(output: &Output, marker: &str) -> Vec<String> {

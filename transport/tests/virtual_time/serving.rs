@@ -1,12 +1,10 @@
 //! The word of a member that is not serving.
 //!
-//! Invariant: once the network is calm, every member sees each running member's own first reason, and
-//! a change of the word emits no event for a member without tags.
+//! A change of the word emits no event for a member without tags.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use convoke::NotServing::{self, CheckFailing, Maintenance, Unready};
 use convoke::{Node, View};
-use fastrand::Rng;
 use futures_util::FutureExt as _;
 use tokio::time::sleep;
 
@@ -79,57 +77,5 @@ async fn neither_a_partition_nor_a_restart_without_quorum_is_announced() {
         for node in cluster.nodes() {
             assert_eq!(word(&node.view(), &node), None);
         }
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn random_histories_end_with_every_word_known_to_every_member() {
-    for seed in history_seeds(4) {
-        let mut rng = Rng::with_seed(seed);
-        let (cluster, _) = stored_fleet(4).await;
-        let mut failing = Vec::from_iter((0..4).map(|_| None));
-        let mut in_maintenance = [false; 4];
-        for _ in 0..16 {
-            let at = rng.usize(..4);
-            let node = cluster[at].node();
-            match rng.u8(..6) {
-                0 | 1 if in_maintenance[at] => {
-                    node.disable_maintenance().await.unwrap();
-                    in_maintenance[at] = false;
-                }
-                0 | 1 => {
-                    node.enable_maintenance("").await.unwrap();
-                    in_maintenance[at] = true;
-                }
-                2 if failing[at].take().is_some() => {}
-                2 => {
-                    let held = node.reserve_tags([("role", "web")]).unwrap();
-                    failing[at].insert(held).set_failing();
-                }
-                3 => {
-                    match rng.bool() {
-                        true => cluster[at].stop().await,
-                        false => cluster[at].kill().await,
-                    }
-                    failing[at] = None;
-                    let node = restart(&cluster[at]).await;
-                    let expected = in_maintenance[at].then_some(Maintenance);
-                    assert_eq!(word(&node.view(), &node), expected, "seed {seed}");
-                }
-                4 => cluster.cut_off([at]),
-                _ => cluster.heal(),
-            }
-            sleep(ms(rng.u64(..3000))).await;
-        }
-        cluster.heal();
-        cluster.converged(secs(60)).await.unwrap();
-        for (at, node) in cluster.nodes().iter().enumerate() {
-            let check = failing[at].as_ref().map(|_| CheckFailing);
-            let expected = in_maintenance[at].then_some(Maintenance).or(check);
-            for peer in cluster.nodes() {
-                sees(&peer, node, expected).await;
-            }
-        }
-        cluster.stop().await;
     }
 }

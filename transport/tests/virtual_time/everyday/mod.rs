@@ -2,7 +2,6 @@
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 mod arrivals;
-mod histories;
 mod keys;
 mod removal;
 mod sheet;

@@ -2,12 +2,11 @@
 
 use convoke::testing::{Cluster, Host};
 use convoke::{Hazard, Node, ServiceError, Uncertainty, View};
-use fastrand::Rng;
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use super::{PATIENCE, Setup, is_ready};
-use crate::common::{address, history_seeds, ms, secs, stored_fleet, within};
+use crate::common::{address, ms, secs, stored_fleet, within};
 
 /// Asserts that the node is unready, names no owner, and says how to rejoin.
 #[track_caller]
@@ -24,7 +23,7 @@ pub(super) fn is_withdrawn(view: &View) -> bool {
 }
 
 /// Leaves every other member with a tombstone of the running `node`.
-pub(super) async fn remove_and_readmit(node: &Node, by: &Node) {
+async fn remove_and_readmit(node: &Node, by: &Node) {
     by.remove_member(node.name()).await.unwrap();
     within(PATIENCE, node.wait_for(is_withdrawn)).await;
     node.join(&address(by)).await.unwrap();
@@ -144,32 +143,6 @@ async fn sides_that_removed_each_other_stay_clusters() {
     sleep(secs(25)).await;
     for node in cluster.nodes() {
         assert!(is_ready(&node) && node.view().size() == 2, "{node:?}");
-    }
-}
-
-/// The members may dial a replacement, and two replacements may meet, before either has asked to join.
-#[tokio::test(start_paused = true)]
-async fn empty_replacements_of_removed_nodes_join() {
-    for seed in history_seeds(24) {
-        let (mut rng, cluster) = (Rng::with_seed(seed), Setup::Seeds.running(3).await);
-        let lost = &cluster.hosts()[rng.usize(1..3)..];
-        join_all(lost.iter().map(Host::power_off)).await;
-        sleep(secs(15)).await;
-        for host in lost {
-            cluster[0]
-                .node()
-                .remove_member_without_quorum(&host.name())
-                .await
-                .unwrap();
-            host.erase();
-            host.set_discovery_delay(ms(rng.choice([0, 0, 40, 4900]).unwrap()));
-        }
-        let delay = ms(rng.choice([0, 5, 80]).unwrap());
-        cluster.faults().set_delay_at(cluster[0].address(), delay);
-        sleep(ms(rng.u64(..3000))).await;
-        cluster.start().await.unwrap();
-        let joined = cluster.converged(PATIENCE).await;
-        assert!(joined.is_ok(), "seed {seed}: {joined:?}");
     }
 }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use convoke::testing::Cluster;
 use convoke::{MemberState, Node, View};
-use fastrand::Rng;
 use tokio::time::{Instant, sleep};
 
 use crate::common::*;
@@ -177,44 +176,6 @@ async fn a_member_is_restoring_from_its_first_profile_until_its_tags_are_back_or
     let node = restart(&cluster[0]).await;
     within(secs(31), node.restore_tags(std::future::pending())).await;
     within(secs(5), nodes[1].wait_for(|view| !is_restoring(view))).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn random_histories_of_thirteen_members_end_with_the_same_list_on_each() {
-    for seed in history_seeds(2) {
-        let mut rng = Rng::with_seed(seed);
-        let (cluster, _) = stored_fleet(13).await;
-        let mut holders = BTreeMap::new();
-        for _ in 0..40 {
-            let at = rng.usize(..4);
-            let node = cluster[at].node();
-            match rng.u8(..8) {
-                0 => drop(holders.remove(&at)),
-                1 => {
-                    holders.remove(&at);
-                    restart(&cluster[at]).await;
-                }
-                2 => cluster.cut_off([at]),
-                3 => cluster.heal(),
-                _ => {
-                    let port = rng.u16(1..4) + 10 * at as u16;
-                    holders.remove(&at);
-                    let held = node.reserve_tags([("web_port", port.to_string())]).unwrap();
-                    held.set_failing();
-                    holders.insert(at, (held, format!("web:{port} check-failing")));
-                }
-            }
-            sleep(ms(rng.u64(..1000))).await;
-            listed(&cluster[rng.usize(..13)].node(), &[]).await;
-        }
-        cluster.heal();
-        cluster.converged(secs(60)).await.unwrap();
-        sleep(secs(10)).await;
-        let mut expected: Vec<_> = holders.values().map(|it| it.1.as_str()).collect();
-        expected.sort_unstable();
-        expect(&cluster.nodes(), &expected).await;
-        cluster.stop().await;
-    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,11 +1,9 @@
 //! Who serves: owners, instances and events give the same answer.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
 
 use convoke::testing::Cluster;
 use convoke::{Event, Node, NodeName, Received, Subscription, View};
-use fastrand::Rng;
 use futures_util::FutureExt as _;
 use tokio::time::sleep;
 
@@ -111,69 +109,6 @@ async fn a_node_holds_no_tags_before_it_is_first_ready_and_keeps_them_without_qu
     sleep(secs(60)).await;
     assert!(!new.view().quorum());
     assert_eq!(new.tags(), web());
-}
-
-/// Records the fewest instances in any view that the host's node vouches for.
-fn follow_fewest(cluster: &Cluster, fewest: &Arc<Mutex<usize>>) {
-    let node = cluster[0].node();
-    let fewest = fewest.clone();
-    cluster[0].spawn(async move {
-        let note = |view: &View| {
-            if view.lookup_uncertainty().is_none() {
-                let mut fewest = fewest.lock().unwrap();
-                *fewest = serving(view).len().min(*fewest);
-            }
-            false
-        };
-        node.wait_for(note).await;
-    });
-}
-
-/// A watch on a balancer delivers such views, and the servers run throughout.
-#[tokio::test(start_paused = true)]
-async fn a_node_that_is_cut_off_and_returns_never_vouches_for_a_shorter_list() {
-    let mut shortened = Vec::new();
-    for seed in history_seeds(if is_long() { 120 } else { 12 }) {
-        let mut rng = Rng::with_seed(seed);
-        let size = rng.usize(3..=6);
-        let cluster = Cluster::new(size);
-        cluster.configure(|options| options.tags = web());
-        cluster[0].configure(|options| options.tags.clear());
-        cluster.start().await.unwrap();
-        cluster.converged(secs(10)).await.unwrap();
-        cluster.faults().set_delay(ms(rng.u64(1..20)));
-        sleep(ms(rng.u64(5000..10_000))).await;
-        let fewest = Arc::new(Mutex::new(usize::MAX));
-        follow_fewest(&cluster, &fewest);
-
-        let fault = ["cut", "deaf", "mute", "restarted"][seed as usize % 4];
-        let own = cluster[0].address();
-        for other in &cluster.hosts()[1..] {
-            match fault {
-                "deaf" => cluster.faults().cut_one_way(other.address(), own),
-                "mute" => cluster.faults().cut_one_way(own, other.address()),
-                _ => cluster.cut_off([0]),
-            }
-        }
-        if fault == "restarted" {
-            restart(&cluster[0]).await;
-            follow_fewest(&cluster, &fewest);
-        }
-        let lasted = ms(rng.u64(1000..40_000));
-        sleep(lasted).await;
-        let during = *fewest.lock().unwrap();
-        cluster.heal();
-        cluster.converged(secs(60)).await.unwrap();
-        sleep(secs(5)).await;
-        let fewest = *fewest.lock().unwrap();
-        if fewest != size - 1 {
-            shortened.push(format!(
-                "seed {seed}: one of {size} was {fault} for {lasted:?}, and listed {during}, later {fewest}"
-            ));
-        }
-        cluster.stop().await;
-    }
-    assert!(shortened.is_empty(), "{shortened:#?}");
 }
 
 #[tokio::test(start_paused = true)]

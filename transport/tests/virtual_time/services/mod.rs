@@ -10,7 +10,6 @@ mod embedding;
 mod endpoints;
 mod failing_instances;
 mod instances;
-mod key_histories;
 mod keys;
 mod kv;
 mod lifecycle;

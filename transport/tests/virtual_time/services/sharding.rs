@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex};
 
 use convoke::testing::Cluster;
 use convoke::{Call, CallError, Event, Node, NodeName, Received, Subscription, View};
-use fastrand::Rng;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
@@ -62,59 +61,6 @@ async fn a_restarted_node_takes_its_shards() {
                 .unwrap()
                 .contains(node.name())
         );
-    }
-}
-
-/// Invariant: whenever the tasks are idle, each follower has the owners of its node's view, and each
-/// subscriber has its running members.
-#[tokio::test(start_paused = true)]
-async fn followers_and_subscribers_keep_up_with_the_view_through_random_histories() {
-    for seed in history_seeds(3) {
-        let (mut rng, cluster) = (Rng::with_seed(seed), three().await);
-        let watch = |host| {
-            (
-                follow(&cluster, host),
-                Peers::of(&cluster[host].node()),
-                None,
-            )
-        };
-        let mut hosts = [0, 1, 2].map(watch);
-        for _ in 0..20 {
-            let (at, step) = (rng.usize(..3), rng.u8(..9));
-            let (node, other) = (cluster[at].node(), cluster[(at + 1) % 3].node());
-            match step {
-                0 | 1 if hosts[at].2.take().is_some() => {}
-                0 | 1 => hosts[at].2 = Some(node.hold_tags(workers()).await.unwrap()),
-                2 => drop(
-                    node.update_tags([("zone", rng.bool().then_some("a"))])
-                        .await,
-                ),
-                3 => {
-                    cluster[at].kill().await;
-                    cluster[at].start().await.unwrap();
-                    hosts[at] = watch(at);
-                }
-                4 => cluster.cut_off([at]),
-                5 => drop(node.leave().await),
-                6 => drop(other.remove_member(node.name()).await),
-                _ => {
-                    cluster.heal();
-                    let _ = node.join(&address(&other)).await;
-                }
-            }
-            sleep(ms(rng.u64(1..8000))).await;
-            for (host, (known, peers, _)) in cluster.hosts().iter().zip(&mut hosts) {
-                let node = host.node();
-                until(ms(20), &format!("seed {seed}, step {step}"), || {
-                    let view = node.view();
-                    let is_current = *known.lock().unwrap() == owners(&view, &workers())
-                        && peers.catch_up(&node).iter().eq(view.running());
-                    (!is_current).then(|| format!("{:?} in {view:?}", peers.running))
-                })
-                .await;
-            }
-        }
-        cluster.stop().await;
     }
 }
 

@@ -1,0 +1,112 @@
+//! What a history can find: a broken promise, a known fault, or a named exception.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum Finding {
+    Broken(Promise),
+    Known(Fault),
+    Excepted(Exception),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum Promise {
+    /// A write that was acknowledged while another member ran survives the loss of one disk, and any other lasts
+    /// as long as its own disk. A refused one has no effect. A deleted key returns only by a concurrent or later
+    /// write. Keys that a move replaces are in a backup.
+    Writes,
+    /// A listing lacks no key that all members had. A node that knows of its removal answers only stale reads. A
+    /// restarted one gives no value that all running members had replaced, unless it has lacked quorum for 10 s.
+    Reads,
+    /// A removal that succeeded lasts until an operator undoes it, or the host's disk is erased. No other node
+    /// drops out of its cluster.
+    Removals,
+    /// Of each identity, at most one side has quorum after the bound. Leases never overlap, and tokens rise.
+    Leaders,
+    /// While a node with a working disk has quorum and the keys, and reaches a healthy holder on both ports, its
+    /// writes succeed. Planned stops and starts cost the other voters neither their readiness nor a lease.
+    Availability,
+    /// In a cluster of known size, a majority of the hosts that run with their disks and reach each other become
+    /// ready. After a repair, all members are ready in one cluster, without a command.
+    Recovery,
+    /// A ready node names owners. One that is cut off vouches for no shorter list of members. Subscribers keep up
+    /// with the view, and every member learns who serves.
+    Lookups,
+    /// A node starts, and neither panics nor hangs.
+    Runs,
+}
+
+/// A broken promise whose fix is outstanding. It is recognized by its cause, and the history goes on. Each has a
+/// case in `cases.rs` that fails once the fault is gone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum Fault {
+    /// A node that is not ready yet gives a value from before its stop.
+    OldValueAfterStart,
+    /// A node that knows of its removal gives its old values.
+    OldValueAfterRemoval,
+    /// The members wait for the keys of a first write that was never acknowledged.
+    FirstWriterBlocksAll,
+    /// A node that has just entered the cluster takes its removal for that of a predecessor.
+    RemovalOfNewNodeIsUndone,
+    /// One of three voters loses its seat by a graceful stop, so its return does not restore quorum.
+    RebootCostsSeat,
+    /// Failed voters lose their seats although the size is known, so their return does not restore quorum.
+    OutageCostsSeat,
+    /// A writer asks only its neighbors for the second copy.
+    OnlyNeighborsAreAsked,
+    /// A single node that is drawn into a cluster loses a conflict without a backup.
+    DrawnNodeSavesNoBackup,
+}
+
+/// A promise that no node can keep. `core/docs/meetings.md` has a line for each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum Exception {
+    /// At a first start, a listed host stays silent or does not resolve.
+    SilentSeed,
+    /// A quorum of the voters is gone for good. The campaign removes them.
+    VotersGone,
+    /// A quorum of the voters has lost its disks, or a member was removed without a vote. Until the repair, leases
+    /// can then overlap, and two sides can have quorum.
+    VotesLost,
+    /// New nodes saw no running member, and formed a second cluster. The campaign moves its nodes.
+    SecondCluster,
+    /// No member has kept its data directory. The campaign forms a new cluster.
+    ClusterGone,
+    /// All members with the keys are away, so the others wait.
+    HoldersAway,
+    /// Those members have lost their disks, or their files are damaged. The campaign follows the printed remedy.
+    KeysGone,
+}
+
+impl Finding {
+    /// The name in the summary and in `CAMPAIGN_FIND`.
+    pub(super) fn name(self) -> String {
+        match self {
+            Self::Broken(promise) => format!("{promise:?}"),
+            Self::Known(fault) => format!("{fault:?}"),
+            Self::Excepted(exception) => format!("{exception:?}"),
+        }
+    }
+
+    pub(super) fn is_broken(self) -> bool {
+        matches!(self, Self::Broken(_))
+    }
+}
+
+impl From<Promise> for Finding {
+    fn from(promise: Promise) -> Self {
+        Self::Broken(promise)
+    }
+}
+
+impl From<Fault> for Finding {
+    fn from(fault: Fault) -> Self {
+        Self::Known(fault)
+    }
+}
+
+impl From<Exception> for Finding {
+    fn from(exception: Exception) -> Self {
+        Self::Excepted(exception)
+    }
+}
