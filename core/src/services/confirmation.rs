@@ -6,8 +6,9 @@
 //!            ◀── Stored(last write on the disk)
 //! ```
 //!
-//! The writer asks one neighbour, and all of them if that takes long. The one that answers is asked first
-//! next time, so across regions a near one is found. Concurrent writes share a request.
+//! The writer asks one neighbour, all of them if that takes long, and then a few other members at a time. The
+//! one that answers is asked first next time, so across regions a near one is found. Concurrent writes share a
+//! request.
 //!
 //! A write fails after [`TIMEOUT`] in which no peer has stored anything. On a narrow link, it can take longer
 //! than that to reach a peer, so the time begins again while the driver reports that data is flowing.
@@ -28,6 +29,9 @@ const WAIT_MAX: Duration = Duration::from_secs(20);
 /// The time until a request is repeated doubles between these bounds.
 const RETRY_MIN: Duration = Duration::from_millis(25);
 const RETRY_MAX: Duration = Duration::from_millis(800);
+/// Once that time has grown to this, each request also goes to [`OTHERS_AT_ONCE`] members beyond the neighbours.
+const OTHERS_AFTER: Duration = Duration::from_millis(400);
+const OTHERS_AT_ONCE: usize = 3;
 
 /// Names a write that waits for a peer: see [`Services::await_copy`](super::Services::await_copy).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -88,6 +92,9 @@ impl Confirmations {
 
     pub(super) fn on_members(&mut self, cx: &Context, has_quorum: bool) {
         self.is_alone = has_quorum && cx.peers.is_empty();
+        // Broadcasts reach the neighbours first, so any other member is preferred only while nothing changes.
+        self.preferred
+            .take_if(|peer| !cx.peers.neighbours().contains(peer));
     }
 
     /// Sends the request for new writes. Call it before they are broadcast.
@@ -102,9 +109,7 @@ impl Confirmations {
                 cx.emit(Output::Confirmed(WriteId(write)));
             }
         } else if std::mem::take(&mut wait.is_unasked) {
-            let neighbours = cx.peers.neighbours().iter().copied();
-            let first = neighbours.min_by_key(|peer| Some(*peer) != self.preferred);
-            match first {
+            match self.preferred.or(cx.peers.neighbours().first().copied()) {
                 Some(peer) => wait.ask(cx, peer, false),
                 None => wait.retry_at = cx.now.instant,
             }
@@ -163,9 +168,18 @@ impl Confirmations {
         if wait.writes.is_empty() {
             self.wait = None;
         } else if wait.retry_at <= now {
+            let mut peers = cx.peers.neighbours().to_owned();
+            peers.extend(
+                self.preferred
+                    .filter(|it| !cx.peers.neighbours().contains(it)),
+            );
+            // A node can have as few as two neighbours, and both may have full disks or narrow links.
+            if wait.retry >= OTHERS_AFTER {
+                peers.extend(others(cx, &peers));
+            }
             wait.retry_at = now + wait.retry;
             wait.retry = (wait.retry * 2).min(RETRY_MAX);
-            for peer in cx.peers.neighbours().to_owned() {
+            for peer in peers {
                 wait.ask(cx, peer, true);
             }
         }
@@ -266,4 +280,16 @@ impl StoreRequests {
 
 fn expiry(began: Instant, progress_at: Instant) -> Instant {
     (began.max(progress_at) + TIMEOUT).min(began + WAIT_MAX)
+}
+
+/// A few random peers beside the `asked` ones. Holders come first, because the others may still be fetching.
+fn others(cx: &mut Context, asked: &[NodeId]) -> Vec<NodeId> {
+    let mut chosen = Vec::new();
+    for holds_keys in [true, false] {
+        let peers = cx.peers.iter();
+        let peers = peers.filter(|it| it.holds_keys == holds_keys && !asked.contains(&it.id));
+        let count = OTHERS_AT_ONCE - chosen.len();
+        chosen.extend(cx.rng.choose_multiple(peers.map(|it| it.id), count));
+    }
+    chosen
 }

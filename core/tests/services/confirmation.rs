@@ -74,6 +74,21 @@ fn one_working_peer_is_enough() {
 }
 
 #[test]
+fn any_member_with_a_working_disk_holds_the_second_copy_and_is_then_asked_first() {
+    for working in 1..10 {
+        let mut cluster = Cluster::new(10, 1, |_| ());
+        for node in (1..10).filter(|node| *node != working) {
+            cluster.nodes[node].is_disk_hung = true;
+        }
+        let first = put(&mut cluster, "first");
+        assert_eq!(outcome(&mut cluster, first, secs(5)), Ok(()), "{working}");
+        let second = put(&mut cluster, "second");
+        assert_eq!(outcome(&mut cluster, second, ms(300)), Ok(()), "{working}");
+        assert!(is_on_a_second_disk(&cluster, "second"));
+    }
+}
+
+#[test]
 fn a_write_that_no_peer_stores_fails_after_five_seconds_and_names_them() {
     let mut cluster = Cluster::new(3, 1, |_| ());
     cluster.nodes[1].is_disk_hung = true;
