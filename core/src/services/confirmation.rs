@@ -45,6 +45,10 @@ pub(super) struct Confirmations {
     preferred: Option<NodeId>,
     /// Whether the node has quorum and no running peer, so that its own disk is all that there is.
     is_alone: bool,
+    /// The node's writes since it last had no keys.
+    written: usize,
+    /// Those of them that have needed a peer since the last confirmation.
+    unconfirmed: usize,
 }
 
 #[derive(Debug)]
@@ -75,7 +79,23 @@ struct Request {
 }
 
 impl Confirmations {
+    /// Call for each write, also for one that needs no second copy.
+    pub(super) fn on_write(&mut self) {
+        self.written += 1;
+    }
+
+    pub(super) fn on_no_keys(&mut self) {
+        self.written = 0;
+        self.unconfirmed = 0;
+    }
+
+    /// Whether the node has written, and no caller has yet been told of a success.
+    pub(super) fn are_all_unconfirmed(&self) -> bool {
+        self.written > 0 && self.unconfirmed == self.written && !self.is_alone
+    }
+
     pub(super) fn add(&mut self, now: Instant, write: Dot) -> WriteId {
+        self.unconfirmed += 1;
         let wait = self.wait.get_or_insert_with(|| Wait {
             writes: BTreeMap::new(),
             is_unasked: true,
@@ -105,6 +125,7 @@ impl Confirmations {
         if self.is_alone {
             let writes = std::mem::take(&mut wait.writes);
             self.wait = None;
+            self.unconfirmed = 0;
             for write in writes.into_keys() {
                 cx.emit(Output::Confirmed(WriteId(write)));
             }
@@ -135,6 +156,7 @@ impl Confirmations {
         wait.on_progress(cx.now.instant);
         let is_stored = |write: &Dot, _: &mut Instant| covers(stored, write.run, write.sequence);
         for (write, _) in wait.writes.extract_if(.., is_stored) {
+            self.unconfirmed = 0;
             cx.emit(Output::Confirmed(WriteId(write)));
         }
         self.wait.take_if(|wait| wait.writes.is_empty());

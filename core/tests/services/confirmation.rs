@@ -108,6 +108,33 @@ fn a_write_that_no_peer_stores_fails_after_five_seconds_and_names_them() {
 }
 
 #[test]
+fn the_first_key_is_announced_only_once_a_write_has_succeeded() {
+    let unconfirmed = || {
+        let mut cluster = Cluster::new(3, 1, |_| ());
+        cluster.broken = vec![[0, 1], [0, 2]];
+        let write = put(&mut cluster, "first");
+        assert!(outcome(&mut cluster, write, secs(6)).is_err());
+        cluster.run(secs(20));
+        assert!(!cluster.services(0).holds_keys());
+        cluster
+    };
+
+    let mut cluster = unconfirmed();
+    cluster.put(0, "without a second copy", "");
+    assert!(cluster.services(0).holds_keys());
+
+    let mut cluster = unconfirmed();
+    cluster.broken.clear();
+    cluster.run(secs(20));
+    assert!((0..3).all(|node| cluster.services(node).holds_keys()));
+
+    let mut cluster = Cluster::new(3, 1, |_| ());
+    let write = put(&mut cluster, "first");
+    assert_eq!(outcome(&mut cluster, write, ms(100)), Ok(()));
+    assert!(cluster.services(0).holds_keys());
+}
+
+#[test]
 fn a_node_confirms_alone_only_with_quorum() {
     let mut single = Cluster::new(1, 1, |_| ());
     let write = put(&mut single, "key");

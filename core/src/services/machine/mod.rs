@@ -306,7 +306,12 @@ impl Services {
     fn advance_lifecycle(&mut self) {
         self.readiness.poll(&mut self.cx, &mut self.kv);
         let has_keys = self.kv.usage().keys > 0;
-        if has_keys && (self.holds_keys() || self.readiness.is_synchronized()) {
+        // The members wait for a holder that has crashed, so a cluster's first key is announced only once a write
+        // has succeeded.
+        let is_tentative = self.confirmations.are_all_unconfirmed() && !self.cx.peers.has_holder();
+        if !has_keys {
+            self.confirmations.on_no_keys();
+        } else if self.holds_keys() || (self.readiness.is_synchronized() && !is_tentative) {
             self.holder_ticks = HOLDER_TICKS;
         }
         let compares = self.cx.peers.has_holder() || (has_keys && !self.cx.peers.is_empty());

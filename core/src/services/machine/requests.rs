@@ -27,7 +27,9 @@ impl Services {
     /// is draining.
     pub fn write(&mut self, now: Now, key: Key, value: Option<Payload>) -> Result<bool, Rejected> {
         self.admit(now)?;
-        self.kv.write(&mut self.cx, key, value)
+        let had_value = self.kv.write(&mut self.cx, key, value)?;
+        self.confirmations.on_write();
+        Ok(had_value)
     }
 
     /// Fails if [`Services::write`] would refuse this key or value in any state.
@@ -41,7 +43,9 @@ impl Services {
     /// As for [`Services::write`], or if the batch exceeds [`BATCH_BYTES_MAX`](crate::services::BATCH_BYTES_MAX).
     pub fn write_all(&mut self, now: Now, writes: BTreeMap<Key, Payload>) -> Result<(), Rejected> {
         self.admit(now)?;
-        self.kv.write_all(&mut self.cx, writes)
+        self.kv.write_all(&mut self.cx, writes)?;
+        self.confirmations.on_write();
+        Ok(())
     }
 
     /// Like [`Services::check_write`] for a batch.

@@ -66,49 +66,43 @@ fn a_readmitted_member_and_its_peer_find_each_other_after_both_have_moved() {
 
 #[test]
 fn full_disks_on_its_neighbors_stop_no_writer() {
-    shows(
-        Fault::OnlyNeighborsAreAsked,
-        &History {
-            seed: 5304,
-            setup: Setup {
-                voters: 13,
-                app: 's',
-                has_host_names: true,
-                discovery: Manual,
-                ..THREE
-            },
-            steps: vec![
-                Repair,
-                Write(on([0])),
-                Wait(1000),
-                FillDisk(on([7, 9])),
-                Wait(6000),
-                Write(on(0..13)),
-                Wait(6000),
-            ],
+    keeps_every_promise(History {
+        seed: 5304,
+        setup: Setup {
+            voters: 13,
+            app: 's',
+            has_host_names: true,
+            discovery: Manual,
+            ..THREE
         },
-    );
+        steps: vec![
+            Repair,
+            Write(on([0])),
+            Wait(1000),
+            FillDisk(on([7, 9])),
+            Wait(6000),
+            Write(on(0..13)),
+            Wait(6000),
+        ],
+    });
 }
 
 #[test]
 fn the_crash_of_the_first_writer_blocks_nobody() {
     // Before its write has failed, and after that.
     for wait in [1600, 8000] {
-        shows(
-            Fault::FirstWriterBlocksAll,
-            &History {
-                seed: 4286,
-                setup: THREE,
-                steps: vec![
-                    Repair,
-                    BlockRpc(on([1])),
-                    Write(on([1])),
-                    Wait(wait),
-                    PowerOff(on([1])),
-                    Wait(31_000),
-                ],
-            },
-        );
+        keeps_every_promise(History {
+            seed: 4286,
+            setup: THREE,
+            steps: vec![
+                Repair,
+                BlockRpc(on([1])),
+                Write(on([1])),
+                Wait(wait),
+                PowerOff(on([1])),
+                Wait(31_000),
+            ],
+        });
     }
 }
 

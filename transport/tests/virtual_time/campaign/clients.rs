@@ -196,15 +196,14 @@ impl Client {
         if holders.is_empty() || facts.machines[n].may_be_out {
             return;
         }
-        let details = format!("{n} reaches {holders:?}, but: {error}");
-        match error {
-            ServiceError::NotReplicated(asked) if !holders.iter().any(|it| asked.contains(it)) => {
-                facts.find(Fault::OnlyNeighborsAreAsked, details);
-            }
-            ServiceError::NotReplicated(_) | ServiceError::NotDurable(_) => {
-                facts.find(Promise::Availability, details)
-            }
-            _ => {}
+        if matches!(
+            error,
+            ServiceError::NotReplicated(_) | ServiceError::NotDurable(_)
+        ) {
+            facts.find(
+                Promise::Availability,
+                format_args!("{n} reaches {holders:?}, but: {error}"),
+            );
         }
     }
 

@@ -24,7 +24,7 @@ pub(super) enum Promise {
     /// Of each identity, at most one side has quorum after the bound. Leases never overlap, and tokens rise.
     Leaders,
     /// While a node with a working disk has quorum and the keys, and reaches a healthy holder on both ports, its
-    /// writes succeed. Planned stops and starts cost the other voters neither their readiness nor a lease.
+    /// writes succeed. A first write that has failed blocks nobody. Planned stops and starts cost the other voters neither their readiness nor a lease.
     Availability,
     /// In a cluster of known size, a majority of the hosts that run with their disks and reach each other become
     /// ready. After a repair, all members are ready in one cluster, without a command.
@@ -44,16 +44,12 @@ pub(super) enum Fault {
     OldValueAfterStart,
     /// A node that knows of its removal gives its old values.
     OldValueAfterRemoval,
-    /// The members wait for the keys of a first write that was never acknowledged.
-    FirstWriterBlocksAll,
     /// A node that has just entered the cluster takes its removal for that of a predecessor.
     RemovalOfNewNodeIsUndone,
     /// One of three voters loses its seat by a graceful stop, so its return does not restore quorum.
     RebootCostsSeat,
     /// Failed voters lose their seats although the size is known, so their return does not restore quorum.
     OutageCostsSeat,
-    /// A writer asks only its neighbors for the second copy.
-    OnlyNeighborsAreAsked,
     /// A single node that is drawn into a cluster loses a conflict without a backup.
     DrawnNodeSavesNoBackup,
 }

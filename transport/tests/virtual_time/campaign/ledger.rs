@@ -70,6 +70,13 @@ impl Ledger {
         self.keys.keys()
     }
 
+    /// The machine that has made all writes, if there is one.
+    pub(super) fn only_writer(&self) -> Option<usize> {
+        let mut machines = self.keys.values().flatten().map(|it| it.machine);
+        let first = machines.next()?;
+        first.filter(|_| machines.all(|it| it == first))
+    }
+
     pub(super) fn is_idle(&self) -> bool {
         self.keys.values().flatten().all(|it| it.ended.is_some())
     }

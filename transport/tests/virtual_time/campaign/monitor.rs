@@ -307,14 +307,20 @@ fn check_keys(facts: &mut Facts, nodes: &[(usize, Node)]) {
         let details = || format!("{n} lacks the keys:{}", describe_all(nodes));
         if reaches_holder {
             facts.find(Promise::Recovery, details());
-        } else if !facts.ledger.has_acknowledged
-            && node
-                .missing_keys()
-                .is_some_and(|it| it.holders().count() > 0)
-        {
-            facts.find(Fault::FirstWriterBlocksAll, details());
+        } else if awaits_failed_first_write(facts, node) {
+            facts.find(Promise::Availability, details());
         } else {
             facts.find(Exception::HoldersAway, details());
         }
     }
+}
+
+/// Whether the node waits only for a writer that has acknowledged nothing. One that has restarted cannot know that.
+fn awaits_failed_first_write(facts: &Facts, node: &Node) -> bool {
+    let (Some(writer), Some(missing)) = (facts.ledger.only_writer(), node.missing_keys()) else {
+        return false;
+    };
+    !facts.ledger.has_acknowledged
+        && !facts.round.touched(|it| matches!(it, Start(_))).has(writer)
+        && missing.holders().eq([&facts.machines[writer].name])
 }

@@ -11,7 +11,7 @@ use convoke::{Hazard, NoQuorum, Node, NodeName, Phase};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::facts::Round;
-use super::findings::{Exception, Fault, Promise};
+use super::findings::{Exception, Promise};
 use super::fleet::Fleet;
 use super::history::Step::*;
 use super::history::{Discovery, Machines, on};
@@ -255,7 +255,7 @@ impl Fleet {
 
     async fn give_up_keys(&mut self) -> bool {
         let mut has_acted = false;
-        for (n, node) in self.nodes() {
+        for (_, node) in self.nodes() {
             let Some(missing) = node
                 .missing_keys()
                 .filter(|_| self.facts.lock().ledger.has_losses())
@@ -263,14 +263,7 @@ impl Fleet {
                 continue;
             };
             let holders: Vec<_> = missing.holders().cloned().collect();
-            if self.facts.lock().ledger.has_acknowledged || holders.is_empty() {
-                self.except(Exception::KeysGone);
-            } else {
-                self.facts.lock().find(
-                    Fault::FirstWriterBlocksAll,
-                    format_args!("{n}: {}", missing.cause()),
-                );
-            }
+            self.except(Exception::KeysGone);
             if !holders.is_empty() {
                 self.force_removal(&node, &holders).await;
             }
