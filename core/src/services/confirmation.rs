@@ -94,8 +94,8 @@ impl Confirmations {
         self.written > 0 && self.unconfirmed == self.written && !self.is_alone
     }
 
-    pub(super) fn add(&mut self, now: Instant, write: Dot) -> WriteId {
-        self.unconfirmed += 1;
+    pub(super) fn add(&mut self, now: Instant, write: Dot, is_required: bool) -> WriteId {
+        self.unconfirmed += usize::from(is_required);
         let wait = self.wait.get_or_insert_with(|| Wait {
             writes: BTreeMap::new(),
             is_unasked: true,

@@ -18,7 +18,7 @@ fn write(cluster: &mut Cluster, keys: impl Iterator<Item = String>, bytes: usize
     let writes: BTreeMap<_, _> = keys.map(entry).collect();
     cluster.act(0, |services, now| {
         services.write_all(now, writes).unwrap();
-        services.await_copy().unwrap()
+        services.await_copy(true).unwrap()
     })
 }
 

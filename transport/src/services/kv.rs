@@ -222,6 +222,8 @@ impl<'a> Kv<'a> {
             (true, false) => Need::LastKnownKeys,
             (false, _) => Need::Nothing,
         };
+        // Under a rule that one node meets, every side writes, also one that has yet to notice that it is alone.
+        let needs_copy = !self.services.quorum_rule.is_met_alone();
         let written = (self.services).run_when(need, Weight::Any, move |task, is_met| {
             if task.links.view().is_removed() {
                 return Err(ServiceError::Removed);
@@ -229,7 +231,8 @@ impl<'a> Kv<'a> {
             let Some(result) = write(task, is_met)? else {
                 return Ok(None);
             };
-            let awaited = (need == Need::KeysAndQuorum).then(|| task.machine.await_copy());
+            let awaited =
+                (need == Need::KeysAndQuorum).then(|| task.machine.await_copy(needs_copy));
             let copy = awaited.flatten().map(|write| task.copies.expect(write));
             Ok(Some((result, task.disk.flush(), copy)))
         });
@@ -239,10 +242,7 @@ impl<'a> Kv<'a> {
             return Ok(result);
         };
         match copy.done().await {
-            // Under such a rule every side writes, also one that has yet to notice that it is alone.
-            Err(ServiceError::NotReplicated(_)) if self.services.quorum_rule.is_met_alone() => {
-                Ok(result)
-            }
+            Err(ServiceError::NotReplicated(_)) if !needs_copy => Ok(result),
             copied => copied.map(|()| result),
         }
     }

@@ -55,10 +55,14 @@ impl Services {
 
     /// Waits for a peer to store the write that was just made, and all before it. [`Output::Confirmed`](crate::services::Output::Confirmed) or
     /// [`Output::Unconfirmed`](crate::services::Output::Unconfirmed) follows. `None` if this process has written nothing.
+    /// Unless the copy `is_required`, the caller reports a success in either case.
     #[doc(hidden)]
-    pub fn await_copy(&mut self) -> Option<WriteId> {
+    pub fn await_copy(&mut self, is_required: bool) -> Option<WriteId> {
         let write = self.kv.last_write()?;
-        Some(self.confirmations.add(self.cx.now.instant, write))
+        Some(
+            self.confirmations
+                .add(self.cx.now.instant, write, is_required),
+        )
     }
 
     /// Reports that peers are receiving this node's data, so that writes go on waiting for their copy.

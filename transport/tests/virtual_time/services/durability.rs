@@ -1,5 +1,6 @@
-//! The second copy of a write comes quickly, whichever other member restarts or crashes.
+//! The second copy of a write: it comes quickly, whichever other member restarts or crashes.
 
+use convoke::{QuorumRule, ServiceError};
 use tokio::time::sleep;
 
 use crate::common::*;
@@ -46,5 +47,16 @@ async fn writes_find_the_nearest_member() {
             .await
             .unwrap();
         cluster.stop().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_member_denies_a_first_write_that_has_succeeded_without_a_copy() {
+    for rule in [QuorumRule::None, QuorumRule::Static(1)] {
+        let (cluster, nodes) = fleet(2, |options| options.engine.quorum = rule).await;
+        cluster.faults().silence(nodes[0].rpc_address());
+        nodes[0].kv().put("first", "value").await.unwrap();
+        let read = nodes[1].kv().get("first").await;
+        assert_eq!(read.map(drop), Err(ServiceError::Synchronizing), "{rule:?}");
     }
 }
