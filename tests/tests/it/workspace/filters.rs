@@ -16,7 +16,7 @@ const FILES: [&str; 4] = [
 ];
 
 /// The modules of other packages whose tests a filter names.
-const OTHER_MODULES: [(&str, &str); 11] = [
+const OTHER_MODULES: [(&str, &str); 12] = [
     ("benches/tests/it", "capacity"),
     ("benches/tests/it", "convergence"),
     ("benches/tests/it", "costs"),
@@ -28,6 +28,7 @@ const OTHER_MODULES: [(&str, &str); 11] = [
     ("core/tests/it", "scenarios::returning_racks"),
     ("core/tests/it", "scenarios::voting"),
     ("discovery/tests/it", "watch"),
+    ("transport/tests/virtual_time", "campaign"),
 ];
 
 #[test]

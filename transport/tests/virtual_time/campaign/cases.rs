@@ -206,3 +206,24 @@ fn three_of_five_hosts_have_no_quorum_after_two_outages() {
     };
     shows(Fault::OutageCostsSeat, &history);
 }
+
+#[test]
+fn a_single_node_that_is_drawn_into_a_cluster_loses_a_value_without_a_backup() {
+    let writes = |n| [Write(on([n])), Wait(10)].repeat(8);
+    let alone = vec![
+        Cut(on([2])),
+        EmptyDiscovery(on([2])),
+        Erase(on([2])),
+        Start(on([2])),
+        Wait(15_000),
+    ];
+    let history = History {
+        seed: 1,
+        setup: Setup {
+            discovery: Dynamic,
+            ..THREE
+        },
+        steps: [vec![Repair], writes(0), alone, writes(2)].concat(),
+    };
+    shows(Fault::DrawnNodeSavesNoBackup, &history);
+}

@@ -133,9 +133,15 @@ impl Fleet {
             nodes.retain(|(_, node)| is_old(node));
         }
         nodes.retain(|(_, node)| node.view().quorum());
-        nodes
-            .into_iter()
-            .min_by_key(|(n, node)| (self.setup.is_worker(*n), Reverse(node.view().size())))
+        // A node that was removed a moment ago may not know that yet.
+        let removed = self.facts.lock().select(|it| it.removal.is_some());
+        nodes.into_iter().min_by_key(|(n, node)| {
+            (
+                removed.has(*n),
+                self.setup.is_worker(*n),
+                Reverse(node.view().size()),
+            )
+        })
     }
 
     async fn join_outsiders(&mut self, home: usize, member: &Node) -> Result<(), Failed> {

@@ -99,7 +99,7 @@ impl Fleet {
             RunWithoutSeeds(_) => {
                 self.erase(n).await;
                 self.run_misconfigured(n, |it| {
-                    (it.discovery, it.bootstrap) = (false, Bootstrap::Alone)
+                    (it.discovery, it.bootstrap) = (false, Bootstrap::Alone);
                 })
                 .await;
             }
@@ -137,7 +137,7 @@ impl Fleet {
                 Mute(machines) => faults.mute.add(machines),
                 BlockRpc(machines) => faults.without_rpc.add(machines),
                 Narrow(machines, bytes) => {
-                    faults.narrow.extend(machines.iter().map(|n| (n, bytes)))
+                    faults.narrow.extend(machines.iter().map(|n| (n, bytes)));
                 }
                 Lose(percent) => faults.loss_percent = percent,
                 Heal => {
@@ -160,7 +160,7 @@ impl Fleet {
         let faults = &mut self.discovery;
         match step {
             DelayDiscovery(machines, delay) => {
-                faults.delays_ms.extend(machines.iter().map(|n| (n, delay)))
+                faults.delays_ms.extend(machines.iter().map(|n| (n, delay)));
             }
             FailDiscovery(machines) => faults.failing.add(machines),
             EmptyDiscovery(machines) => faults.empty.add(machines),
