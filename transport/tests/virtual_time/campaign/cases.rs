@@ -1,6 +1,6 @@
 //! Histories that have failed, mostly as the campaign printed them.
 
-use super::findings::{Fault, Finding};
+use super::findings::{Exception, Fault, Finding};
 use super::history::Discovery::*;
 use super::history::Rule::*;
 use super::history::Step::*;
@@ -226,4 +226,32 @@ fn a_single_node_that_is_drawn_into_a_cluster_loses_a_value_without_a_backup() {
         steps: [vec![Repair], writes(0), alone, writes(2)].concat(),
     };
     shows(Fault::DrawnNodeSavesNoBackup, &history);
+}
+
+#[test]
+fn new_nodes_that_have_heard_of_a_lost_voter_set_recover_once_they_are_erased() {
+    // The old node loses its disk at some point of the new one's join.
+    let history = |wait| History {
+        seed: 1,
+        setup: Setup {
+            voters: 2,
+            discovery: Static(2),
+            latency_ms: 5,
+            ..THREE
+        },
+        steps: vec![
+            Repair,
+            Erase(on([0])),
+            Start(on([0])),
+            Wait(wait),
+            Erase(on([1])),
+        ],
+    };
+    let reports = (0..60).step_by(6).map(|wait| play(&history(wait)));
+    let findings: Vec<_> = reports.flat_map(|it| it.findings.into_keys()).collect();
+    assert!(
+        findings.contains(&Exception::VoterSetGone.into()),
+        "{findings:?}"
+    );
+    assert!(!findings.iter().any(|it| it.is_broken()), "{findings:?}");
 }

@@ -68,6 +68,8 @@ pub(super) enum Exception {
     SecondCluster,
     /// No member has kept its data directory. The campaign forms a new cluster.
     ClusterGone,
+    /// New nodes have heard of a voter set, whose last holder has then lost its disk. The campaign erases them.
+    VoterSetGone,
     /// All members with the keys are away, so the others wait.
     HoldersAway,
     /// Those members have lost their disks, or their files are damaged. The campaign follows the printed remedy.

@@ -244,6 +244,11 @@ impl Fleet {
         for (&n, process) in &self.processes {
             if let Some(list) = &process.seeds {
                 list.replace(self.targets(), self.counts_seeds(n));
+                if let Some(node) = self.node(n) {
+                    let bootstrap = self.bootstrap(n);
+                    self.host(n)
+                        .spawn(async move { node.set_bootstrap(bootstrap).await });
+                }
             }
         }
     }

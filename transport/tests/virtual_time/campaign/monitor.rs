@@ -309,7 +309,7 @@ fn check_keys(facts: &mut Facts, nodes: &[(usize, Node)]) {
             facts.find(Promise::Recovery, details());
         } else if awaits_failed_first_write(facts, node) {
             facts.find(Promise::Availability, details());
-        } else {
+        } else if node.lifecycle().phase == Phase::Synchronizing {
             facts.find(Exception::HoldersAway, details());
         }
     }

@@ -341,10 +341,18 @@ impl Fleet {
             .is_some_and(|it| 2 * voters.len() <= it as usize);
         let has_cause =
             self.is_closed || is_too_small || nodes.iter().any(|(_, node)| is_withdrawn(node));
-        if !has_cause || !nodes.iter().all(|(_, node)| is_new_or_out(node)) {
+        let awaits_set =
+            |node: &Node| node.view().quorum_status().awaited() == Some(&NoQuorum::NoVoterSet);
+        let is_set_lost =
+            self.facts.lock().ledger.has_losses() && nodes.iter().any(|it| awaits_set(&it.1));
+        if !(has_cause || is_set_lost) || !nodes.iter().all(|(_, node)| is_new_or_out(node)) {
             return false;
         }
-        self.except(Exception::ClusterGone);
+        self.except(if has_cause {
+            Exception::ClusterGone
+        } else {
+            Exception::VoterSetGone
+        });
         self.is_closed = false;
         self.setup.expect = self.setup.expect.map(|it| it.min(voters.len() as u32));
         self.facts.lock().setup = self.setup;
