@@ -55,7 +55,8 @@ impl Cluster {
             "a cluster has at most {HOSTS_MAX} hosts, not {size}"
         );
         let faults = FaultHandle::new(u64::from_le_bytes(random()));
-        let (switch, secret) = (Switch::new(faults), Secret::generate());
+        let switch = Switch::new(faults);
+        let secret = Secret::generate();
         let wall = SystemTime::now();
         let host = |n: usize| {
             let ip = IpAddr::from([127, 0, 0, n as u8 + 1]);

@@ -269,7 +269,8 @@ fn a_package_upgrade_restarts_the_agent_only_with_a_valid_configuration() {
         "rmdir /var/lib/convoke; sh postinst configure\n{COPY}\n{START}"
     ));
     let run = || host.expect("systemctl show -p InvocationID convoke");
-    let (first, upgrade) = (run(), "sh postinst configure 0.3.0");
+    let first = run();
+    let upgrade = "sh postinst configure 0.3.0";
     host.expect("echo 'bogus = 1' >>/etc/convoke/convoke.toml");
     expect_complaint(host, upgrade, 0, &["bogus", "previous version"]);
     assert_eq!(run(), first);
