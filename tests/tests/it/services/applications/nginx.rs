@@ -23,15 +23,19 @@ const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 /// The host of nginx and Prometheus. The hosts before it are the voters, and run both services.
 const BALANCER: u8 = 4;
 /// Takes a port and an answer. While the file of that name exists, only its health check fails.
+/// A response is one packet, because no proxy can repeat a request whose host dies halfway through the response.
 const SERVER: &str = r##"
 import http.server, os, sys
 class Handler(http.server.BaseHTTPRequestHandler):
+    wbufsize = -1
     def log_message(self, *_): pass
     def do_GET(self):
+        body = b"answers 1\n" if self.path == "/metrics" else sys.argv[2].encode()
         self.send_response(503 if self.path == "/" and os.path.exists(sys.argv[2]) else 200)
         self.send_header("Content-Type", "text/plain; version=0.0.4")
+        self.send_header("Content-Length", len(body))
         self.end_headers()
-        self.wfile.write(b"answers 1\n" if self.path == "/metrics" else sys.argv[2].encode())
+        self.wfile.write(body)
 server = http.server.ThreadingHTTPServer(("0.0.0.0", int(sys.argv[1])), Handler)
 print("pid", os.getpid(), flush=True)
 server.serve_forever()
