@@ -23,7 +23,7 @@ pub enum Warning {
     /// The node does not try to correct it, as when a port was in use.
     UntilRestart(String),
     /// Some [scopes](crate::ports) do not fit beside the node's other tags, so a reader takes all
-    /// instances of a service to have a tag that only some have. Ends when they fit.
+    /// of its instances to have a tag that only some have. Ends when they fit.
     InstanceTagsLeftOut(String),
 }
 

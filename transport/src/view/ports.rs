@@ -5,14 +5,16 @@
 //! `http_port=8080` and `http_port.8081=8081`. A reader that knows only the first form still finds
 //! one instance. [Held tags](crate::HeldTags) get these keys automatically.
 //!
-//! An instance has all tags of its member, unless the holders of several instances of one service
-//! differ. Then a *scope* says which of them have a tag: `http_port[canary]=8081+8082` limits the tag
-//! `canary` to those two ports of the service `http`. A node adds its scopes automatically, as far as
-//! they fit beside its other tags.
+//! A tag that is held together with ports belongs only to those ports. Every other tag of a member belongs
+//! to all of its instances. A *scope* tells readers which ports have a tag: `http_port[canary]=8081+8082`
+//! limits the tag `canary` to those two ports of the service `http`, and `*_port[canary]=8081+8082` does so
+//! for all services. A node adds its scopes automatically, as far as they fit beside its other tags.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 const SUFFIX: &str = "_port";
+/// Stands for the service in a scope that applies to all.
+const ALL_SERVICES: &str = "*";
 
 type Tags = BTreeMap<String, String>;
 
@@ -71,15 +73,12 @@ pub fn instance_key(key: &str, value: &str) -> Option<String> {
 /// ```
 #[doc(hidden)]
 pub fn has_tag(tags: &Tags, (service, port): (&str, u16), key: &str) -> bool {
-    let is_scope = |it: &str| {
-        let name = it
-            .strip_suffix(']')?
-            .strip_suffix(key)?
-            .strip_suffix("_port[")?;
-        Some(name.eq_ignore_ascii_case(service))
+    let applies = |scope: &str| {
+        scope_service(scope, key)
+            .is_some_and(|name| name == ALL_SERVICES || name.eq_ignore_ascii_case(service))
     };
-    let scope = tags.iter().find(|it| is_scope(it.0) == Some(true));
-    scope.is_none_or(|(_, ports)| ports.split('+').any(|it| it.parse() == Ok(port)))
+    let mut scopes = tags.iter().filter(|(scope, _)| applies(scope));
+    scopes.all(|(_, ports)| ports.split('+').any(|it| it.parse() == Ok(port)))
 }
 
 /// Whether a tag's key has the form of a scope.
@@ -87,36 +86,61 @@ pub(crate) fn is_scope(key: &str) -> bool {
     key.ends_with(']') && key.contains("_port[")
 }
 
-/// The scopes of a node whose holders have these tags, and are active or not. The scopes are largest
-/// when all holders are active, and never grow when a holder is removed. A node publishes those that fit
-/// into the limit on tags, and [warns](crate::Warning::InstanceTagsLeftOut) about the others.
-#[doc(hidden)]
-pub fn scopes<'a>(holders: impl IntoIterator<Item = (&'a Tags, bool)>) -> Tags {
-    let (mut services, mut published) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
-    for (tags, is_active) in holders {
-        let labels = tags.iter().filter(|it| declared(it.0, it.1).is_none());
-        let keys = BTreeSet::from_iter(labels.map(|it| it.0));
-        for (name, port) in tags.iter().filter_map(|it| declared(it.0, it.1)) {
-            let instances = services.entry(name.to_ascii_lowercase()).or_default();
-            instances.push((port, keys.clone(), is_active));
-        }
-        published.extend(keys.into_iter().filter(|_| is_active));
+/// The service that `scope` names, if it is a scope of the tag `key`.
+pub(crate) fn scope_service<'a>(scope: &'a str, key: &str) -> Option<&'a str> {
+    scope
+        .strip_suffix(']')?
+        .strip_suffix(key)?
+        .strip_suffix("_port[")
+}
+
+/// Whether a scope applies to all services.
+pub(crate) fn is_general(scope: &str) -> bool {
+    scope.starts_with(ALL_SERVICES)
+}
+
+/// The scopes of a node with these plain tags and active holders. A node publishes those that fit into the
+/// limit on tags, and [warns](crate::Warning::InstanceTagsLeftOut) about the others.
+pub(crate) fn scopes(plain: &Tags, holders: &[&Tags]) -> Tags {
+    let mut services = BTreeMap::<_, BTreeSet<_>>::new();
+    for (name, port) in holders.iter().copied().chain([plain]).flat_map(instances) {
+        let ports = services.entry(name.to_ascii_lowercase()).or_default();
+        ports.insert(port);
     }
     let mut scopes = Tags::new();
-    for (name, instances) in &services {
-        for key in &published {
-            // A holder with nothing but ports has every tag.
-            let (with, without): (Vec<_>, Vec<_>) =
-                (instances.iter()).partition(|(_, keys, _)| keys.contains(key) || keys.is_empty());
-            let is_elsewhere = |port| with.iter().any(|it| it.0 != port && !it.1.is_empty());
-            if without.iter().any(|it| it.2 && is_elsewhere(it.0)) {
-                let ports = BTreeSet::from_iter(with.iter().filter(|it| it.2).map(|it| it.0));
-                let ports = Vec::from_iter(ports.iter().map(u16::to_string)).join("+");
-                scopes.insert(format!("{name}{SUFFIX}[{key}]"), ports);
-            }
+    for (key, owners) in ports_by_key(holders) {
+        for (name, ports) in services.iter().filter(|(_, it)| !it.is_subset(&owners)) {
+            // One scope excludes all other services, so that its size does not grow with their number.
+            // Release 0.3.0 reads only the scopes that name a service.
+            let (name, ports) = if ports.is_disjoint(&owners) {
+                (ALL_SERVICES, owners.clone())
+            } else {
+                (name.as_str(), ports & &owners)
+            };
+            let ports: Vec<_> = ports.iter().map(u16::to_string).collect();
+            scopes.insert(format!("{name}{SUFFIX}[{key}]"), ports.join("+"));
         }
     }
     scopes
+}
+
+/// The keys that are held only together with ports, each with those ports.
+fn ports_by_key<'a>(holders: &[&'a Tags]) -> BTreeMap<&'a String, BTreeSet<u16>> {
+    let mut owners = BTreeMap::<_, BTreeSet<_>>::new();
+    for &tags in holders {
+        for (key, _) in tags.iter().filter(|it| declared(it.0, it.1).is_none()) {
+            let ports = instances(tags).map(|(_, port)| port);
+            owners.entry(key).or_default().extend(ports);
+        }
+    }
+    for tags in holders.iter().filter(|it| instances(it).next().is_none()) {
+        owners.retain(|key, _| !tags.contains_key(*key));
+    }
+    owners
+}
+
+fn instances(tags: &Tags) -> impl Iterator<Item = (&str, u16)> {
+    tags.iter().filter_map(|(key, value)| declared(key, value))
 }
 
 fn first_instance<'a>(key: &'a str, value: &str) -> Option<(&'a str, u16)> {

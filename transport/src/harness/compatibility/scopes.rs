@@ -10,13 +10,13 @@ const HOLDERS: [&str; 4] = [
     "web=on http_port=80",
     "web=on canary=on HTTP_port=81",
     "admin=on http_port=90",
-    "http_port=82",
+    "web=on canary=on admin=on http_port=82",
 ];
 
 #[test]
 fn scopes_are_written_as_released() {
     let holders = HOLDERS.map(parse);
-    let written = scopes(holders.iter().map(|tags| (tags, true)));
+    let written = scopes(&BTreeMap::new(), &holders.each_ref());
     let words: Vec<_> = written.iter().map(|(k, v)| format!("{k}={v}")).collect();
     assert_golden("tags.scopes", words.join(" ").as_bytes());
 }

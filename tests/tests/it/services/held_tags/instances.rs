@@ -5,7 +5,9 @@ use rustix::process::Signal;
 
 use super::{SERVICE, run, wait_for_tags};
 use crate::monitoring::conditions::wait_for_warnings;
+use crate::services::applications::wait_for_states;
 use crate::services::dns_interface::{server, wait_for_records};
+use crate::services::output;
 use crate::upgrades::rolling::released_binary;
 
 const CONDITIONS: &[&str] = &["instance_tags_left_out", "hold_refused"];
@@ -74,8 +76,21 @@ fn an_srv_name_with_tags_lists_only_the_instances_that_have_them() {
     expect("a.zone", &[80, 81, 90]);
     let _bare = serve("http_port=82");
     web.signal(Signal::TERM);
-    expect("on.web", &[81, 82]);
-    expect("on.admin", &[82, 90]);
+    expect("a.zone", &[81, 82, 90]);
+    expect("on.web", &[81]);
+    expect("on.admin", &[90]);
+
+    let _cart = serve("beta=on --tag cart_port=70");
+    let record = |port| format!("1 1 {port} convoke2.{}.node.convoke.", fleet.address(2));
+    wait_for_records(&fleet, "_cart._tcp.on.beta.tag.convoke SRV", &[70], record);
+    expect("on.beta", &[]);
+    // The release still tells the instances of one service apart, and hides every scope.
+    wait_for_states(&nodes[2], "cart", "70 passing");
+    let listed = output(&nodes[2], &["services", "http", "--tag", "canary=on"]);
+    assert!(
+        listed.lines().count() == 2 && !listed.contains('['),
+        "{listed}"
+    );
 }
 
 /// The tags of three services, which take half of the limit. Telling them apart would take nearly all

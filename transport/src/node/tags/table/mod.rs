@@ -14,7 +14,7 @@ use convoke_core::services::Rejected;
 
 use crate::services::ServiceError;
 use crate::storage::tags::{Changes, apply};
-use crate::view::ports::{instance_key, scopes};
+use crate::view::ports::{instance_key, is_general, scope_service, scopes};
 
 pub(super) type Tags = BTreeMap<String, String>;
 
@@ -72,8 +72,9 @@ impl Table {
         self.with_scopes().1
     }
 
-    /// Adds the shortest scopes first, so that most of them fit. Each one corrects the answers for its
-    /// own tag, whichever others are missing.
+    /// Adds the scopes within a service first, because its name alone cannot tell those instances apart.
+    /// Shorter ones come first, so that most fit. Each corrects the answers for its own tag, whichever others
+    /// are missing.
     fn with_scopes(&self) -> (Tags, Vec<String>) {
         let plain = self.batch.as_ref().map_or(&self.plain, |it| &it.plain);
         let mut tags: Tags = plain.clone().into_iter().chain(self.held()).collect();
@@ -83,7 +84,7 @@ impl Table {
             None => self.active_scopes(),
         };
         let mut scopes: Vec<_> = scopes.into_iter().collect();
-        scopes.sort_by_key(|(key, ports)| tag_bytes((key, ports)));
+        scopes.sort_by_key(|(key, ports)| (is_general(key), tag_bytes((key, ports))));
         let (mut bytes, mut left_out) = (tags.iter().map(tag_bytes).sum::<usize>(), Vec::new());
         for (key, ports) in scopes {
             let with_scope = bytes + tag_bytes((&key, &ports));
@@ -164,8 +165,10 @@ impl Table {
     /// Replaces the plain tags. Held keys and scopes are skipped, so that a caller who edits a copy of
     /// all tags does not make those permanent.
     pub(super) fn set_plain(&mut self, mut tags: Tags) -> Result<(), ServiceError> {
-        let scopes = scopes(self.holders.values().map(|it| (&it.tags, true)));
-        let is_scope = |key: &String| scopes.contains_key(key) && !self.plain.contains_key(key);
+        let is_scope = |key: &String| {
+            let mut held = self.holders.values().flat_map(|it| it.tags.keys());
+            held.any(|it| scope_service(key, it).is_some()) && !self.plain.contains_key(key)
+        };
         tags.retain(|key, _| !self.is_held(key) && !is_scope(key));
         self.edit(|table| table.plain = tags)
     }
@@ -229,7 +232,9 @@ impl Table {
     }
 
     fn active_scopes(&self) -> Tags {
-        scopes(self.holders.values().map(|it| (&it.tags, it.is_active)))
+        let active = self.holders.values().filter(|it| it.is_active);
+        let holders: Vec<_> = active.map(|it| &it.tags).collect();
+        scopes(&self.plain, &holders)
     }
 
     /// The tags of all holders, each with the key that it has at most: that of a further instance if

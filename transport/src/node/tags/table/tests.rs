@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::view::ports::{declared, has_tag};
 
 #[test]
 fn every_port_under_one_key_is_published_and_reserves_its_size() {
@@ -41,21 +42,23 @@ fn parse(text: &str) -> Tags {
 }
 
 #[test]
-fn scopes_appear_only_where_the_holders_of_one_service_differ() {
+fn scopes_appear_only_where_an_instance_lacks_a_tag() {
     // A holder that begins with `!` is inactive.
     for (holders, expected) in [
         ("a=1 x_port=1, b=1 x_port=2", "x_port[a]=1 x_port[b]=2"),
         ("a=1 x_port=1, a=1 b=1 x_port=2", "x_port[b]=2"),
         ("a=1 x_port=1, a=1 x_port=2", ""),
-        ("a=1 x_port=1, x_port=2 y_port=3", ""),
+        ("a=1 x_port=1, x_port=2 y_port=3", "x_port[a]=1 *_port[a]=1"),
         ("a=1 x_port=1, b=1 x_port=1", ""),
-        ("a=1 x_port=1, b=1 y_port=2", ""),
+        ("a=1 x_port=1, b=1 y_port=2", "*_port[a]=1 *_port[b]=2"),
+        ("a=1 x_port=1 y_port=2", ""),
+        ("a=1 x_port=1, y_port=2, z_port=3", "*_port[a]=1"),
         ("a=1 x_port=1, !b=1 x_port=2", ""),
         ("a=1 x_port=1, a=1 x_port=2, b=1", ""),
-        ("a=1 x_port=1, !b=1 x_port=2, b=1", "x_port[b]="),
+        ("a=1 x_port=1, !b=1 x_port=2, b=1", ""),
         (
             "a=1 x_port=1, b=1 x_port=2, x_port=3",
-            "x_port[a]=1+3 x_port[b]=2+3",
+            "x_port[a]=1 x_port[b]=2",
         ),
     ] {
         let mut table = Table::default();
@@ -70,6 +73,47 @@ fn scopes_appear_only_where_the_holders_of_one_service_differ() {
         table.suspend(true);
         assert_eq!(table.published(), Tags::new(), "{holders}");
     }
+}
+
+#[test]
+fn an_instance_has_the_tags_of_its_own_holders_and_of_those_without_a_port() {
+    let ports = ["", "x_port=1", "x_port=2", "y_port=3", "x_port=1 y_port=4"];
+    let kinds = ["", "a=1", "b=1"].map(|label| ports.map(|it| parse(&format!("{label} {it}"))));
+    let kinds = kinds.concat();
+    let instances = |tags: &Tags| -> Vec<(String, u16)> {
+        let all = tags.iter().filter_map(|it| declared(it.0, it.1));
+        all.map(|(name, port)| (name.into(), port)).collect()
+    };
+    for number in 0..kinds.len().pow(3) {
+        let holders = [0, 1, 2].map(|n| &kinds[number / kinds.len().pow(n) % kinds.len()]);
+        let table = Table::new(parse("zone=1 z_port=5"));
+        let tags = table.published_with(holders.into_iter());
+        for instance in instances(&tags) {
+            for key in ["a", "b", "zone"]
+                .into_iter()
+                .filter(|it| tags.contains_key(*it))
+            {
+                let gives = |holder: &&Tags| {
+                    let own = instances(holder);
+                    holder.contains_key(key) && (own.is_empty() || own.contains(&instance))
+                };
+                assert_eq!(
+                    has_tag(&tags, (&instance.0, instance.1), key),
+                    key == "zone" || holders.iter().any(gives),
+                    "{key} of {instance:?} among {holders:?}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn the_scopes_within_a_service_get_room_first() {
+    let holders = ["a=1 web_port=1", "web_port=2", "x_port=3"].map(parse);
+    // The holders take 37 bytes, and `web_port[a]=1` takes 14.
+    let filler = Tags::from([("z".into(), "z".repeat(TAGS_BYTES_MAX - 3 - 37 - 14))]);
+    let tags = Table::new(filler).published_with(holders.iter());
+    assert!(tags.contains_key("web_port[a]") && !tags.contains_key("*_port[a]"));
 }
 
 #[test]
