@@ -1,6 +1,7 @@
 //! The instances whose holders have crashed or vanished, which lists of all instances keep showing.
 //!
 //! An instance stays until another holder has its port, or for a day. A hold that ends in order leaves nothing.
+//! The [record](super::returning) carries the instances through a restart of the agent.
 
 use std::time::Duration;
 
@@ -25,16 +26,27 @@ struct Holder {
     id: Option<String>,
     tags: Tags,
     listed_from: Instant,
+    listed_until: Instant,
 }
 
 impl Lost {
     pub(super) fn on_crash(&mut self, now: Instant, tags: &Tags) {
+        self.restore(now, tags, LIFETIME);
+    }
+
+    /// Lists a crash for the time that `remains` of its day.
+    pub(super) fn restore(&mut self, now: Instant, tags: &Tags, remains: Duration) {
         self.forget(tags);
-        self.add(None, tags, now);
+        self.add(None, tags, now, remains.min(LIFETIME));
+    }
+
+    /// Notes a holder of the previous process, which has crashed unless its port is held by the `deadline`.
+    pub(super) fn expect(&mut self, deadline: Instant, tags: &Tags) {
+        self.on_crash(deadline, tags);
     }
 
     pub(super) fn on_disconnected(&mut self, now: Instant, id: &str, tags: &Tags) {
-        self.add(Some(id.into()), tags, now + END_WAIT);
+        self.add(Some(id.into()), tags, now + END_WAIT, LIFETIME);
     }
 
     /// Notes a client's request to end a hold, which may have disconnected before.
@@ -57,18 +69,24 @@ impl Lost {
 
     /// Drops what has expired, and returns the tags to list.
     pub(super) fn review(&mut self, now: Instant) -> Vec<Tags> {
-        self.0.retain(|it| now < it.listed_from + LIFETIME);
+        self.0.retain(|it| now < it.listed_until);
         let listed = self.0.iter().filter(|it| it.listed_from <= now);
         listed.map(|it| it.tags.clone()).collect()
     }
 
     /// When the result of a review at `now` changes by itself.
     pub(super) fn next_review(&self, now: Instant) -> Option<Instant> {
-        let times = (self.0.iter()).flat_map(|it| [it.listed_from, it.listed_from + LIFETIME]);
+        let times = (self.0.iter()).flat_map(|it| [it.listed_from, it.listed_until]);
         times.filter(|at| *at > now).min()
     }
 
-    fn add(&mut self, id: Option<String>, tags: &Tags, listed_from: Instant) {
+    /// The tags of each holder, listed yet or not, and when it expires.
+    pub(super) fn all(&self) -> Vec<(Tags, Instant)> {
+        let describe = |it: &Holder| (it.tags.clone(), it.listed_until);
+        self.0.iter().map(describe).collect()
+    }
+
+    fn add(&mut self, id: Option<String>, tags: &Tags, listed_from: Instant, lasts: Duration) {
         if ports(tags).next().is_none() {
             return;
         }
@@ -80,6 +98,7 @@ impl Lost {
             id,
             tags,
             listed_from,
+            listed_until: listed_from + lasts,
         });
     }
 }

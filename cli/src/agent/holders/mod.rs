@@ -13,7 +13,7 @@ mod upkeep;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use convoke::{HeldTags, Node, ServiceError};
 use futures_util::future::{FutureExt as _, OptionFuture};
@@ -24,10 +24,10 @@ use tracing::warn;
 
 use self::crashes::Crashes;
 use self::entry::Entry;
-use self::lost::Lost;
+use self::lost::{Lost, ports};
 use self::refusals::Refusals;
-use self::returning::Recorded;
 pub(crate) use self::returning::Returning;
+use self::returning::{Record, Recorded};
 pub(crate) use self::upkeep::Upkeep;
 use crate::model::holds::{CheckStatus, EXPIRY_GRACE, HoldUpdate, show_tags};
 
@@ -86,11 +86,26 @@ impl Holders {
         *self.returning() = returning;
     }
 
-    /// The clients that hold tags now.
-    fn clients(&self) -> Vec<Recorded> {
+    /// Starts the time that recorded clients have to reconnect, and lists the recorded crashes.
+    fn on_listening(&self) {
+        let now = Instant::now();
+        let mut returning = self.returning();
+        returning.on_listening(now);
+        self.edit_lost(|lost| returning.restore(now, SystemTime::now(), lost));
+    }
+
+    /// The clients that hold tags or have a failing instance now, and the lost holders.
+    fn record(&self) -> Record {
         let entries = self.lock();
-        let active = (entries.values()).filter(|it| it.is_active && !it.tags.is_empty());
-        active.filter_map(|it| it.client.clone()).collect()
+        let is_recorded = |it: &&Entry| {
+            let has_instance = it.is_listed() && ports(&it.tags).next().is_some();
+            has_instance || (it.is_active && !it.tags.is_empty())
+        };
+        let recorded = entries.values().filter(is_recorded);
+        Record {
+            clients: recorded.filter_map(|it| it.client.clone()).collect(),
+            lost: lock(&self.lost).all(),
+        }
     }
 
     /// Makes [`Self::awaited`] wait for a check, until the result is dropped.
@@ -163,7 +178,7 @@ impl Holders {
         let Some(entry) = entries.get_mut(id) else {
             // This is how `run` ends its hold through a proxy that refuses `DELETE`.
             if update.active == Some(false) && update.checks.is_none() && !update.crashed {
-                self.edit_lost(|lost| lost.on_ended(id));
+                self.on_ended(id);
             }
             return None;
         };
@@ -219,7 +234,7 @@ impl Holders {
 
     /// Ends a holder. Otherwise like [`Self::update`].
     pub(crate) fn end(&self, id: &str) -> Option<impl Future<Output = ()> + use<>> {
-        self.edit_lost(|lost| lost.on_ended(id));
+        self.on_ended(id);
         let entry = self.remove(id, true)?;
         entry.updated.notify_one();
         let applied = OptionFuture::from(entry.held.ok().map(|held| held.applied()));
@@ -248,6 +263,12 @@ impl Holders {
         }
         self.changed.send_replace(());
         Some(entry)
+    }
+
+    /// The hold may have disconnected before, and so be in the record as lost.
+    fn on_ended(&self, id: &str) {
+        self.edit_lost(|lost| lost.on_ended(id));
+        self.changed.send_replace(());
     }
 
     fn edit_lost(&self, edit: impl FnOnce(&mut Lost)) {

@@ -2,9 +2,11 @@
 //!
 //! An agent records which tags its clients hold, and the next one waits until each of them has returned.
 //! The record never sets a tag. It can lag behind or be lost, so all clients also get a fixed time.
+//!
+//! The record also has the [lost](super::lost) holders. A client that does not return becomes one of them.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use std::{fs, io, thread};
 
 use serde::{Deserialize, Serialize};
@@ -13,7 +15,7 @@ use tokio::time::{Instant, timeout};
 use tracing::warn;
 
 use super::Tags;
-use super::lost::ports;
+use super::lost::{Lost, ports};
 use crate::config::checks::Check;
 use crate::model::holds::show_tags;
 
@@ -32,11 +34,31 @@ pub(crate) struct Returning {
     /// Since when the API accepts connections.
     listening: Option<Instant>,
     expected: Vec<Recorded>,
-    /// Whether the record that was read had any.
-    pub(super) had_clients: bool,
+    /// The tags of the lost holders, and when each expires.
+    lost: Vec<(Tags, SystemTime)>,
+    /// Whether the record that was read had any holder.
+    pub(super) had_holders: bool,
 }
 
-/// A client's active hold.
+/// What an agent leaves for the next one.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(super) struct Record {
+    pub(super) clients: Vec<Recorded>,
+    /// As [`Lost::all`].
+    pub(super) lost: Vec<(Tags, Instant)>,
+}
+
+/// An element of the file.
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    #[serde(flatten)]
+    hold: Recorded,
+    /// Set for a lost holder. Its TTL is 0, so that release 0.3.0 does not wait for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lost_until: Option<SystemTime>,
+}
+
+/// A client's hold.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Recorded {
     pub(super) tags: Tags,
@@ -53,7 +75,7 @@ impl Returning {
             [] => Ok(Vec::new()),
             json => Ok(serde_json::from_slice(json)?),
         });
-        let expected: Vec<_> = read.unwrap_or_else(|error| {
+        let stored = read.unwrap_or_else(|error| {
             // The start reports a path that cannot be a data directory.
             if !matches!(
                 error.kind(),
@@ -63,11 +85,21 @@ impl Returning {
             }
             Vec::new()
         });
-        Self {
-            listening: None,
-            had_clients: !expected.is_empty(),
-            expected,
+        Self::of(stored)
+    }
+
+    fn of(stored: Vec<Stored>) -> Self {
+        let mut returning = Self {
+            had_holders: !stored.is_empty(),
+            ..Self::default()
+        };
+        for Stored { hold, lost_until } in stored {
+            match lost_until {
+                Some(until) => returning.lost.push((hold.tags, until)),
+                None => returning.expected.push(hold),
+            }
         }
+        returning
     }
 
     /// Whether a recorded client or one of these checks will hold the port of a service.
@@ -80,6 +112,16 @@ impl Returning {
     /// Starts the time that clients have to reconnect.
     pub(super) fn on_listening(&mut self, now: Instant) {
         self.listening = Some(now);
+    }
+
+    /// Hands the recorded holders to `lost`. Call it when the API begins to listen.
+    pub(super) fn restore(&self, now: Instant, wall: SystemTime, lost: &mut Lost) {
+        for (tags, until) in &self.lost {
+            lost.restore(now, tags, until.duration_since(wall).unwrap_or_default());
+        }
+        for hold in &self.expected {
+            lost.expect(now + hold.wait(), &hold.tags);
+        }
     }
 
     pub(super) fn on_returned(&mut self, tags: &Tags) {
@@ -104,8 +146,7 @@ impl Returning {
     }
 
     fn missing(&self, now: Instant) -> Option<&Recorded> {
-        let wait = |it: &Recorded| (it.ttl.unwrap_or(RECORDED_WAIT_DEFAULT)).min(RECORDED_WAIT_MAX);
-        self.expected.iter().find(|it| self.age(now) < wait(it))
+        self.expected.iter().find(|it| self.age(now) < it.wait())
     }
 
     fn age(&self, now: Instant) -> Duration {
@@ -113,8 +154,34 @@ impl Returning {
     }
 }
 
-/// Replaces the record. It is not synced, because no client outlives a power loss.
-pub(super) async fn record(data_dir: PathBuf, holds: Vec<Recorded>) {
+impl Recorded {
+    /// The time that its client has to return.
+    fn wait(&self) -> Duration {
+        (self.ttl.unwrap_or(RECORDED_WAIT_DEFAULT)).min(RECORDED_WAIT_MAX)
+    }
+}
+
+impl Record {
+    fn into_stored(self, now: Instant, wall: SystemTime) -> Vec<Stored> {
+        let clients = self.clients.into_iter().map(|hold| Stored {
+            hold,
+            lost_until: None,
+        });
+        let lost = self.lost.into_iter().map(|(tags, until)| Stored {
+            hold: Recorded {
+                tags,
+                ttl: Some(Duration::ZERO),
+            },
+            lost_until: Some(wall + until.saturating_duration_since(now)),
+        });
+        clients.chain(lost).collect()
+    }
+}
+
+/// Replaces the record. It is not synced, so a power loss can lose the latest changes. The record usually
+/// outlives one, and the next agent then waits in vain for the clients that have not been started again.
+pub(super) async fn record(data_dir: PathBuf, record: Record) {
+    let holds = record.into_stored(Instant::now(), SystemTime::now());
     let path = data_dir.join(FILE);
     let (reply, written) = oneshot::channel();
     let write = move || match holds.is_empty() {
@@ -129,13 +196,71 @@ pub(super) async fn record(data_dir: PathBuf, holds: Vec<Recorded>) {
         outcome.map_err(io::Error::other)?
     };
     if let Err(error) = outcome.await {
-        warn!("cannot write {FILE}, so the next start may not wait for held tags: {error}");
+        warn!("cannot write {FILE}, so the next start may miss held tags and crashes: {error}");
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const HOUR: Duration = Duration::from_hours(1);
+
+    fn web(port: u16) -> Tags {
+        Tags::from([("web_port".into(), port.to_string())])
+    }
+
+    /// A client that holds port 80 with a TTL of 3 s, and a crash on port 81 that is listed for 5 more hours.
+    fn file(now: Instant) -> Vec<u8> {
+        let client = Recorded {
+            tags: web(80),
+            ttl: Some(Duration::from_secs(3)),
+        };
+        let record = Record {
+            clients: vec![client],
+            lost: vec![(web(81), now + 5 * HOUR)],
+        };
+        serde_json::to_vec(&record.into_stored(now, SystemTime::UNIX_EPOCH + HOUR)).unwrap()
+    }
+
+    fn restarted(now: Instant, wall: SystemTime) -> Lost {
+        let mut lost = Lost::default();
+        Returning::of(serde_json::from_slice(&file(now)).unwrap()).restore(now, wall, &mut lost);
+        lost
+    }
+
+    #[test]
+    fn a_crash_stays_listed_for_the_rest_of_its_day() {
+        let now = Instant::now();
+        for (hour, remaining) in [(1, 5), (4, 2), (6, 0), (100, 0)] {
+            let mut lost = restarted(now, SystemTime::UNIX_EPOCH + hour * HOUR);
+            let is_listed = |at| lost.review(at).contains(&web(81));
+            let hours = (0..30).map(|n| now + n * HOUR).map(is_listed);
+            assert_eq!(hours.filter(|it| *it).count(), remaining, "hour {hour}");
+        }
+    }
+
+    #[test]
+    fn a_client_is_lost_once_it_is_overdue_unless_its_port_was_held_meanwhile() {
+        let now = Instant::now();
+        let overdue = now + Duration::from_secs(3);
+        let mut lost = restarted(now, SystemTime::UNIX_EPOCH);
+        assert_eq!(lost.review(now), [web(81)]);
+        assert_eq!(lost.next_review(now), Some(overdue));
+        assert_eq!(lost.review(overdue), [web(81), web(80)]);
+
+        let mut lost = restarted(now, SystemTime::UNIX_EPOCH);
+        lost.forget(&web(80));
+        assert_eq!(lost.review(overdue), [web(81)]);
+    }
+
+    /// Release 0.3.0 reads every element as a client's hold.
+    #[test]
+    fn after_a_rollback_no_lost_holder_is_awaited() {
+        let holds: Vec<Recorded> = serde_json::from_slice(&file(Instant::now())).unwrap();
+        let waits: Vec<_> = holds.iter().map(|it| it.wait().as_secs()).collect();
+        assert_eq!(waits, [3, 0]);
+    }
 
     #[test]
     fn a_hold_that_never_returns_is_awaited_for_its_ttl_from_when_the_api_listens() {

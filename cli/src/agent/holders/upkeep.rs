@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::returning::record;
+use super::returning::{Record, record};
 use super::{Holders, lock};
 
 /// How often a restarted agent tests whether its holders are back.
@@ -29,7 +29,7 @@ pub(crate) struct Upkeep {
 impl Upkeep {
     /// Call it once the API accepts connections.
     pub(crate) fn start(holders: &Holders, data_dir: PathBuf) -> Self {
-        holders.returning().on_listening(Instant::now());
+        holders.on_listening();
         let stopping = CancellationToken::new();
         let recording = keep_record(holders.clone(), data_dir.clone(), stopping.clone());
         Self {
@@ -41,14 +41,14 @@ impl Upkeep {
         }
     }
 
-    /// Returns a future that records the clients that hold tags now, for the last time. Call it before a
-    /// drain ends their holds.
+    /// Returns a future that records the present holders, for the last time. Call it before a drain ends
+    /// their holds.
     pub(crate) fn finish(self) -> impl Future<Output = ()> {
-        let clients = self.holders.clients();
+        let last = self.holders.record();
         self.stopping.cancel();
         async move {
             let _ = self.recording.await;
-            record(self.data_dir, clients).await;
+            record(self.data_dir, last).await;
         }
     }
 }
@@ -69,12 +69,12 @@ async fn keep_record(holders: Holders, data_dir: PathBuf, stopping: Cancellation
     };
     stopping.run_until_cancelled(restarted).await;
     let mut changes = holders.changed.subscribe();
-    let mut recorded = (!holders.returning().had_clients).then(Vec::new);
+    let mut recorded = (!holders.returning().had_holders).then(Record::default);
     while !stopping.is_cancelled() {
-        let clients = holders.clients();
-        if recorded.as_ref() != Some(&clients) {
-            record(data_dir.clone(), clients.clone()).await;
-            recorded = Some(clients);
+        let current = holders.record();
+        if recorded.as_ref() != Some(&current) {
+            record(data_dir.clone(), current.clone()).await;
+            recorded = Some(current);
             stopping.run_until_cancelled(sleep(RECORD_INTERVAL)).await;
         }
         stopping.run_until_cancelled(changes.changed()).await;

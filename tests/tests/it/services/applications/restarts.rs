@@ -1,8 +1,8 @@
-//! Watches while agents restart and their servers keep running.
+//! Watches and lists of instances while agents restart.
 
 use std::time::{Duration, Instant};
 
-use convoke_tests::{Fleet, Node, throughout};
+use convoke_tests::{Fleet, Node, eventually, throughout};
 use rustix::process::Signal;
 
 use super::{Watch, wait_for_states};
@@ -67,6 +67,27 @@ fn a_holder_that_does_not_return_delays_no_other_change_and_is_dropped() {
     nodes[0].restart();
     watch.wait_for("82");
     assert_eq!(watch.states(), ["81", "81 82", "82"]);
+    wait_for_states(&nodes[1], "web", "81 crashed, 82 passing");
+}
+
+#[test]
+fn a_crash_stays_listed_through_restarts_of_its_agent_until_it_is_cleared() {
+    let mut node = Fleet::new().start(1);
+    let record = node.data_dir().join("tags.json.held");
+    run(&node, "--tag web_port=81", "exit 1").exit_code();
+    wait_for_text(&record, "lost_until");
+    node.kill();
+    node.restart();
+    wait_for_states(&node, "web", "81 crashed");
+    node.terminate();
+    node.restart();
+    wait_for_states(&node, "web", "81 crashed");
+
+    output(&node, &["run", "--tag", "web_port=81", "--", "true"]);
+    eventually("the record is empty", || {
+        (!record.exists()).ok_or_else(String::new)
+    });
+    wait_for_states(&node, "web", "");
 }
 
 #[test]
