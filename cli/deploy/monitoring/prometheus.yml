@@ -13,7 +13,8 @@ scrape_configs:
       credentials_file: convoke-read.token
     # For HTTPS, use https:// in the URLs below and uncomment the three tls_config lines.
     # tls_config: &tls {ca_file: convoke-ca.pem}
-    # Any members. A second one keeps the list current while the first is down.
+    # If this host runs an agent, list only http://127.0.0.1:18083/v1/targets. Otherwise list any two members.
+    # While one of them is down, the other adds new members, but Prometheus also keeps the last list of the first.
     http_sd_configs:
       - url: http://10.0.0.1:18083/v1/targets
         authorization: *token

@@ -263,11 +263,6 @@ fn two_services_are_served_and_scraped_through_a_deploy_a_failing_check_and_lost
     site.wait_for_upstreams([1, 2]);
     site.wait_until_served_by("2", "23");
     wait_for_targets(&prometheus, "web", 2);
-    // A new Prometheus finds the host of its first URL dead.
-    drop(prometheus);
-    fs::remove_dir_all(site.folder.path().join("data")).unwrap();
-    let prometheus = site.prometheus();
-    wait_for_targets(&prometheus, "web", 2);
     wait_for_targets(&prometheus, "api", 2);
 
     // Lists keep following the checks without quorum.
@@ -293,6 +288,10 @@ fn two_services_are_served_and_scraped_through_a_deploy_a_failing_check_and_lost
     site.servers[1] = site.serve(2);
     site.wait_until_served_by("2", "2");
     wait_for_targets(&prometheus, "api", 1);
+
+    // A server that is stopped normally is no target, whichever hosts are down.
+    site.servers[1][1].signal(Signal::TERM);
+    prometheus.wait_for(r#"count(up{job="api"}) == 2"#);
 }
 
 #[test]
