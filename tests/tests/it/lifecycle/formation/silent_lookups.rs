@@ -88,6 +88,20 @@ fn a_seed_with_addresses_only_in_the_other_family_is_awaited() {
     }
 }
 
+/// Debian's hosts file maps the machine's own name only to 127.0.1.1.
+#[test]
+fn an_ipv6_host_does_not_wait_for_its_own_name() {
+    let network = Network::new(2);
+    let launch = |n: u8| {
+        let other = 3 - n;
+        let address = Network::address_v6(other);
+        let hosts = format!("127.0.1.1 host{n}.test\n{address} host{other}.test\n");
+        let launch = network.launch_named(n, &format!("convoke@{}", Network::address_v6(n)));
+        (short_timers(launch).hosts(&hosts)).args(&["--seed", "host1.test,host2.test"])
+    };
+    Node::wait_until_voters(&Node::start_all((1..=2).map(launch)));
+}
+
 #[test]
 fn a_source_with_partial_answers_must_omit_a_seed_that_does_not_resolve_twelve_times() {
     let network = Network::new(2);

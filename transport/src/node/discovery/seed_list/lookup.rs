@@ -147,7 +147,10 @@ struct Found {
 /// alone, so a host with addresses only in the other one counts as unresolved.
 async fn usable_addresses(node: &Node, target: &Target) -> Result<Vec<SocketAddr>, TargetError> {
     let addresses = target.addresses(&*node.0.started.shared.network).await?;
-    let is_usable = |it: &SocketAddr| serves_family(node.gossip_address().ip(), it.ip());
+    // A hosts file often has only an IPv4 loopback address for the machine's own name. That is no other host.
+    let is_usable = |it: &SocketAddr| {
+        it.ip().is_loopback() || serves_family(node.gossip_address().ip(), it.ip())
+    };
     match (target.endpoint(), addresses.first()) {
         (Some((Host::Domain(host), _)), Some(first)) if !addresses.iter().any(is_usable) => {
             Err(TargetError::of_host(format!(
