@@ -8,6 +8,7 @@ use std::sync::Arc;
 use convoke::discovery::{BoxFuture, DiscoverError, Seed, Static, Strategy, WatchOptions};
 use convoke::testing::{Cluster, Host};
 use convoke::{Bootstrap, Node, NodeName};
+use convoke_discovery::ListedHost;
 use tokio::time::sleep;
 
 use crate::common::*;
@@ -186,5 +187,68 @@ async fn only_a_node_that_keeps_running_warns_of_silent_seeds() {
         node.shutdown().await;
         let text = log.text();
         assert_eq!(text.contains("cannot reach seed"), warns, "{text}");
+    }
+}
+
+/// Lists a host that does not resolve, as `dns` does for a stale SRV record.
+struct StaleTarget;
+
+impl Strategy for StaleTarget {
+    fn name(&self) -> &'static str {
+        "stale"
+    }
+
+    fn discover(&self) -> BoxFuture<'_, Result<Vec<Seed>, DiscoverError>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    fn listed_hosts(&self) -> Vec<ListedHost> {
+        vec![ListedHost {
+            name: "gone.test".into(),
+            port: 4370,
+            failure: Some("it has no address".into()),
+        }]
+    }
+}
+
+/// Starts a new node on the first host, and returns it with the passes of half a discovery interval.
+async fn first_passes(cluster: &Cluster, strategy: impl Strategy) -> (Node, u64) {
+    cluster[0].configure(|options| {
+        options.discovery = true;
+        options.bootstrap = Bootstrap::Expect(2);
+    });
+    let node = cluster[0].start_with(Node::start).await.unwrap();
+    let options = WatchOptions {
+        interval: secs(60),
+        ..WatchOptions::default()
+    };
+    let discovery = node.discover_with(Arc::new(strategy), options);
+    sleep(secs(30)).await;
+    (node, discovery.watch().counters().proposed)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stale_srv_target_is_awaited_without_extra_passes() {
+    let cluster = hosts(1);
+    let (node, passes) = first_passes(&cluster, StaleTarget).await;
+    assert!(!node.view().quorum());
+    assert_eq!(passes, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_seed_that_does_not_resolve_causes_extra_passes_only_until_the_cluster_is_reached() {
+    for has_cluster in [false, true] {
+        let cluster = hosts(2);
+        cluster.set_host_name("gone.test", []);
+        if has_cluster {
+            cluster[1].start().await.unwrap();
+        }
+        let seeds = vec![
+            "app@gone.test".parse().unwrap(),
+            Seed::Name(cluster[1].name()),
+        ];
+        let (node, passes) = first_passes(&cluster, Static::new(seeds)).await;
+        assert_eq!(node.view().quorum(), has_cluster);
+        assert_eq!(passes == 1, has_cluster, "{passes} passes");
     }
 }

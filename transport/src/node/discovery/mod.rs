@@ -357,7 +357,10 @@ impl Discovery {
         loop {
             self.watch.proposed(passes + 1).await;
             passes = self.watch.counters().proposed;
-            for host in self.strategy.listed_hosts() {
+            let hosts = self.strategy.listed_hosts();
+            // A pass of a strategy that resolves its hosts itself costs queries for each of them.
+            let may_repeat = hosts.is_empty() && lookups < LOOKUPS_MAX;
+            for host in hosts {
                 let failure = host.failure.map(TargetError::of_host);
                 let seed = Target::Domain(host.name, host.port);
                 self.seeds.resolved(&seed, failure.as_ref(), shared.now());
@@ -368,11 +371,13 @@ impl Discovery {
             }
             let step = self.step(&published.view.load());
             report(step).await;
-            if step != DiscoveryStep::Answered(0) && lookups < LOOKUPS_MAX && !has_reached() {
+            if step != DiscoveryStep::Answered(0) && may_repeat && !has_reached() {
                 lookups += 1;
                 sleep(LOOKUP_INTERVAL).await;
-                // The watch loop logs a failure.
-                let _ = self.watch.run_once().await;
+                if !has_reached() {
+                    // The watch loop logs a failure.
+                    let _ = self.watch.run_once().await;
+                }
             }
         }
     }
