@@ -30,7 +30,7 @@ pub use agent::dns::LoneZone;
 #[doc(hidden)]
 pub use agent::events::journal::Journal;
 
-use self::commands::job;
+use self::commands::{job, watch};
 use self::host::{logging, supervision};
 
 /// Runs the command line of this process. The exit codes are: 0 success, 1 refused or failed, 2
@@ -46,6 +46,7 @@ pub fn run() -> ExitCode {
             return exit::report(supervision::supervisor::main());
         }
         Some(job::supervisor::ARGUMENT) => return exit::report(job::supervisor::main()),
+        Some(watch::supervisor::ARGUMENT) => return exit::report(watch::supervisor::main()),
         _ => {}
     }
     let parsed = args::Cli::try_parse()

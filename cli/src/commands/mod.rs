@@ -43,7 +43,7 @@ mod stop;
 mod table;
 mod tags;
 mod top;
-mod watch;
+pub(crate) mod watch;
 mod why;
 
 use std::collections::BTreeMap;

@@ -1,18 +1,20 @@
 //! `convoke watch`: runs a command with the current state, at the start and after each change.
 //!
 //! `follower` reads the state whenever a stream says that it may have changed, and keeps the newest.
-//! `runner` gives that to the command. Neither waits for the other.
+//! `runner` gives that to the command, from a `supervisor` process. Neither waits for the other.
 
 mod changes;
 mod follower;
 mod instances;
 mod runner;
+pub(crate) mod supervisor;
 
+use anyhow::Context as _;
 use tokio::sync::watch;
 
 use self::follower::Subject;
 use self::instances::Instances;
-use self::runner::Runner;
+use self::supervisor::Supervisor;
 use super::Wanted;
 use super::monitor::Interrupt;
 use crate::args::WatchCommand;
@@ -44,14 +46,15 @@ pub(super) async fn run(command: &WatchCommand, wanted: &Wanted) -> anyhow::Resu
     };
     let mut interrupt = Interrupt::of_parent()?;
     let (newest, states) = watch::channel(None);
-    let mut runner = Runner::new(runs);
+    let started = Supervisor::start(runs).await;
+    let mut supervisor = started.context("cannot start the supervisor process")?;
     let work = async {
         tokio::select! {
-            error = follower::follow(subject, wanted, newest) => error,
-            error = runner.deliver(states) => error,
+            error = follower::follow(subject, wanted, newest) => Err(error),
+            () = supervisor.deliver(states) => Ok(()),
         }
     };
-    let error = interrupt.or(work).await;
-    runner.stop().await;
-    error.map_or(Ok(()), Err)
+    let followed = interrupt.or(work).await.unwrap_or(Ok(()));
+    let supervised = supervisor.stop().await;
+    followed.and(supervised)
 }

@@ -97,12 +97,15 @@ impl<'a> Runner<'a> {
         run.signal_group(Signal::CONT);
         run.terminate_other_groups();
         if timeout(STOP_WAIT, run.jobs_ended()).await.is_err() {
-            run.kill();
-            if timeout(KILL_WAIT, run.jobs_ended()).await.is_err() {
-                report_problem(
-                    "a process of the command cannot be killed: run the watch as its user",
-                );
-            }
+            kill(run).await;
+        }
+        self.is_running = false;
+    }
+
+    /// Like [`Self::stop`], without a grace period.
+    pub(super) async fn kill(&mut self) {
+        if let Some(run) = self.latest.as_mut().filter(|_| self.is_running) {
+            kill(run).await;
         }
         self.is_running = false;
     }
@@ -141,6 +144,14 @@ impl<'a> Runner<'a> {
             run.ended().await;
         }
         pending().await
+    }
+}
+
+/// Kills all processes but daemons, and waits until they have ended.
+pub(super) async fn kill(processes: &mut Descendants) {
+    processes.kill();
+    if timeout(KILL_WAIT, processes.jobs_ended()).await.is_err() {
+        report_problem("a process of the command cannot be killed: run the watch as its user");
     }
 }
 

@@ -1,7 +1,7 @@
 //! Runs other programs so that none of their processes outlives its owner.
 //!
-//! Handlers, checks and `exec` discovery run a [`Program`] once. `lead` and `run` keep a command
-//! running, and track its processes with [`Descendants`].
+//! Handlers, checks and `exec` discovery run a [`Program`] once. `lead`, `run` and `watch` have
+//! supervisors of their own, which track a command's processes with [`Descendants`].
 
 mod descendants;
 mod program;

@@ -333,14 +333,14 @@ async fn discard(input: &mut (impl AsyncRead + Unpin)) {
     let _ = io::copy(input, &mut io::sink()).await;
 }
 
-pub(super) async fn send(socket: &mut UnixStream, message: &impl Serialize) -> io::Result<()> {
+pub(crate) async fn send(socket: &mut UnixStream, message: &impl Serialize) -> io::Result<()> {
     let bytes = postcard::to_vec(message).map_err(io::Error::other)?;
     // One write, so that the failure of a short message leaves no length without a body.
     let length = (bytes.len() as u64).to_be_bytes();
     socket.write_all(&[&length, &bytes[..]].concat()).await
 }
 
-pub(super) async fn receive<T: DeserializeOwned>(socket: &mut UnixStream) -> io::Result<T> {
+pub(crate) async fn receive<T: DeserializeOwned>(socket: &mut UnixStream) -> io::Result<T> {
     let (length, mut bytes) = (socket.read_u64().await?, Vec::new());
     socket.take(length).read_to_end(&mut bytes).await?;
     postcard::from_bytes(&bytes).map_err(io::Error::other)

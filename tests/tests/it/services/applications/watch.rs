@@ -1,10 +1,11 @@
 //! `convoke watch`.
 
 use std::fs;
+use std::os::unix::process::CommandExt as _;
 use std::time::Duration;
 
 use convoke_tests::{Fleet, throughout};
-use rustix::process::{Signal, kill_process};
+use rustix::process::{Signal, kill_process, kill_process_group};
 
 use super::Watch;
 use crate::services::elections::{Process, is_running, pid, wait_until_gone, wrapped};
@@ -135,6 +136,36 @@ fn a_timeout_ends_a_run_with_its_children_and_spares_those_of_a_finished_run() {
     let zero = node.convoke(&["watch", "kv", "--timeout", "0", "--", "true"]);
     zero.expect_code(2)
         .expect_complaint(&["leave the flag out"]);
+}
+
+#[test]
+fn a_killed_watch_takes_its_run_along_and_spares_the_children_of_a_finished_run() {
+    let node = Fleet::new().start(1);
+    // `timeout` has a process group of its own.
+    let script = r#"if grep -q hang; then trap '' TERM; timeout 600 sh -c 'echo child $$; exec sleep 600' &
+        echo run $$; wait; else sleep 600 & echo daemon $!; fi"#;
+    let mut command = node.command(&["watch", "kv", "--", "sh", "-c", script]);
+    let watch = Process::start(command.process_group(0));
+    let daemon = watch.number("daemon", 0);
+    output(&node, &["kv", "put", "key", "hang"]);
+    let run = ["run", "child"].map(|label| watch.number(label, 0));
+    kill_process_group(pid(watch.id().into()), Signal::KILL).unwrap();
+    for process in run {
+        wait_until_gone(process);
+    }
+    assert!(is_running(daemon));
+    kill_process(pid(daemon), Signal::KILL).unwrap();
+}
+
+#[test]
+fn a_watch_whose_supervisor_is_killed_ends_the_run_and_fails() {
+    let node = Fleet::new().start(1);
+    let rest = "echo pid $$; echo parent $PPID; exec sleep 600";
+    let mut watch = Watch::start(&node, "kv", "key", rest).process;
+    kill_process(pid(watch.number("parent", 0)), Signal::KILL).unwrap();
+    assert_eq!(watch.exit_code(), Some(1));
+    watch.wait_for("the supervisor process ended unexpectedly");
+    wait_until_gone(watch.number("pid", 0));
 }
 
 #[test]
