@@ -69,6 +69,11 @@ pub trait Strategy: Send + Sync + 'static {
     /// dual-stack peers, addresses of the same IP family are preferred. Default: does nothing.
     fn set_local_address(&self, _address: SocketAddr) {}
 
+    /// Says, before the first pass, that the node can also reach the family that its address is not in.
+    /// Default: does nothing.
+    #[doc(hidden)]
+    fn set_dual_stack(&self) {}
+
     /// Registers the local node with the source. Default: does nothing.
     ///
     /// An enabled loop calls this in every pass, concurrently with `discover`. It should be cheap while the
@@ -157,6 +162,10 @@ impl<S: Strategy + ?Sized> Strategy for Arc<S> {
 
     fn set_local_address(&self, address: SocketAddr) {
         (**self).set_local_address(address);
+    }
+
+    fn set_dual_stack(&self) {
+        (**self).set_dual_stack();
     }
 
     fn register(&self) -> BoxFuture<'_, Result<(), DiscoverError>> {

@@ -22,6 +22,7 @@ mod system;
 
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -52,6 +53,7 @@ pub struct Dns {
     options: DnsOptions,
     cache: Cache,
     local: ArcSwapOption<IpAddr>,
+    is_dual_stack: AtomicBool,
     /// Why the last answer had no seeds.
     remark: ArcSwapOption<String>,
     /// The SRV targets of the last answer.
@@ -66,6 +68,7 @@ impl Dns {
             options,
             cache: Cache::default(),
             local: ArcSwapOption::empty(),
+            is_dual_stack: AtomicBool::new(false),
             remark: ArcSwapOption::empty(),
             hosts: ArcSwap::default(),
         }
@@ -121,7 +124,8 @@ impl Dns {
     async fn ask_servers(&self) -> Result<Option<Vec<Seed>>, DnsError> {
         self.cache.on_query();
         let local = self.local.load().as_deref().copied();
-        let answer = Question::new(&self.options, local)?.ask().await?;
+        let question = Question::new(&self.options, local, self.is_dual_stack.load(Relaxed))?;
+        let answer = question.ask().await?;
         let hosts = answer.as_ref().map(|it| it.hosts.clone());
         self.hosts.store(hosts.unwrap_or_default().into());
         let Some(answer) = answer else {
@@ -181,6 +185,10 @@ impl Strategy for Dns {
     fn set_local_address(&self, address: SocketAddr) {
         self.local.store(Some(address.ip().into()));
         self.cache.clear();
+    }
+
+    fn set_dual_stack(&self) {
+        self.is_dual_stack.store(true, Relaxed);
     }
 
     fn changed(&self) -> BoxFuture<'_, ()> {

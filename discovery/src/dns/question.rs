@@ -26,14 +26,21 @@ pub(super) struct Question<'a> {
     options: &'a DnsOptions,
     resolver: Resolver,
     local: Option<IpAddr>,
+    /// Whether the node can also reach the family that `local` is not in.
+    is_dual_stack: bool,
 }
 
 impl<'a> Question<'a> {
-    pub(super) fn new(options: &'a DnsOptions, local: Option<IpAddr>) -> Result<Self, DnsError> {
+    pub(super) fn new(
+        options: &'a DnsOptions,
+        local: Option<IpAddr>,
+        is_dual_stack: bool,
+    ) -> Result<Self, DnsError> {
         Ok(Self {
             options,
             resolver: Resolver::new(options.server, options.record)?,
             local,
+            is_dual_stack,
         })
     }
 
@@ -114,18 +121,23 @@ impl<'a> Question<'a> {
                 self.resolve(&host, DnsRecord::A),
                 self.resolve(&host, DnsRecord::Aaaa)
             );
-            // Addresses in the other family must not hide that the node's own has failed.
-            let outcomes = match self.local.map(|ip| ip.to_canonical()) {
-                Some(IpAddr::V4(_)) if four.is_err() => [four, Ok(None)],
-                Some(IpAddr::V6(_)) if six.is_err() => [Ok(None), six],
-                _ => [four, six],
+            // Addresses in the other family count only if the node can reach them, and must not hide that the
+            // lookup in its own has failed.
+            let (outcomes, records) = match self.local.map(|ip| ip.to_canonical()) {
+                Some(IpAddr::V4(_)) if !self.is_dual_stack || four.is_err() => {
+                    ([four, Ok(None)], "A")
+                }
+                Some(IpAddr::V6(_)) if !self.is_dual_stack || six.is_err() => {
+                    ([Ok(None), six], "AAAA")
+                }
+                _ => ([four, six], "A or AAAA"),
             };
-            (host, outcomes)
+            (host, outcomes, records)
         });
         let mut lookups = lookups.buffer_unordered(HOSTS_AT_ONCE);
         let (mut shortest, mut failed) = (Duration::MAX, None);
-        while let Some((host, outcomes)) = lookups.next().await {
-            let mut cause = "it has no A or AAAA record".to_owned();
+        while let Some((host, outcomes, records)) = lookups.next().await {
+            let mut cause = format!("it has no {records} record");
             for outcome in outcomes {
                 match outcome {
                     Ok(Some((ips, time_to_live))) => {

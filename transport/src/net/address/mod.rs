@@ -20,5 +20,5 @@ pub use error::AddressError;
 pub(crate) use interfaces::Interfaces;
 pub use interfaces::{Interface, InterfaceError};
 pub use resolve::LookupError;
-pub(crate) use resolve::{lookup, lookup_host, serves_family};
+pub(crate) use resolve::{lookup, lookup_host, serves_both_families, serves_family};
 pub(crate) use tracker::{SLOW_EVERY, Tracker};

@@ -80,8 +80,12 @@ pub(crate) async fn lookup_host(
 
 /// Whether a socket bound to `listen` can exchange packets with the family of `ip`.
 pub(crate) fn serves_family(listen: IpAddr, ip: IpAddr) -> bool {
-    listen.to_canonical().is_ipv4() == ip.to_canonical().is_ipv4()
-        || listen.is_ipv6() && listen.is_unspecified()
+    listen.to_canonical().is_ipv4() == ip.to_canonical().is_ipv4() || serves_both_families(listen)
+}
+
+/// Whether a socket bound to `listen` can exchange packets over both IPv4 and IPv6.
+pub(crate) fn serves_both_families(listen: IpAddr) -> bool {
+    listen.is_ipv6() && listen.is_unspecified()
 }
 
 #[cfg(test)]

@@ -28,6 +28,7 @@ use crate::host::runtime::tasks::Failure;
 use crate::links::shared::Shared;
 use crate::links::shared::command::Command;
 use crate::links::shared::input::Input;
+use crate::net::address::serves_both_families;
 use crate::net::peer::{Peer, ResolveError};
 use crate::options::Options;
 use crate::seeds::probes::can_probe;
@@ -136,6 +137,9 @@ impl Node {
         options.enabled = self.discovery_enabled();
         let (address, interval) = (self.discovery_identity().address, options.interval);
         strategy.set_local_address(address);
+        if serves_both_families(self.gossip_address().ip()) {
+            strategy.set_dual_stack();
+        }
         let number = started.seeds.on_strategy(interval);
         if (turn_on || options.enabled) && lock(&self.0.watches).is_empty() {
             self.warn_if_founded();

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use convoke_discovery::{Dns, DnsOptions, DnsRecord, Strategy as _};
 use convoke_tests::server::Dnsmasq;
 use convoke_tests::{Fleet, Node, eventually, rounds, throughout};
 
@@ -65,6 +66,62 @@ fn new_nodes_join_the_cluster_of_a_target_once_it_resolves() {
             eventually("the node is ready", || node.ready());
             assert_eq!(node.convoke(&["kv", "get", "k"]).stdout.trim(), "v");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_target_resolves_only_in_a_family_that_the_node_can_reach() {
+    let fleet = Fleet::new();
+    let mut records = vec![
+        "host-record=four.fleet.test,10.0.0.4".to_owned(),
+        "host-record=six.fleet.test,fd00::6".to_owned(),
+        "host-record=both.fleet.test,10.0.0.2,fd00::2".to_owned(),
+    ];
+    records.extend(["four.fleet.test", "six.fleet.test", "both.fleet.test"].map(target));
+    let server = server(&fleet, &records);
+    for (local, is_dual_stack, reached, awaited) in [
+        (
+            "10.0.0.9:1",
+            false,
+            "10.0.0.2:4370 10.0.0.4:4370",
+            "six.fleet.test",
+        ),
+        (
+            "[fd00::9]:1",
+            false,
+            "[fd00::2]:4370 [fd00::6]:4370",
+            "four.fleet.test",
+        ),
+        (
+            "10.0.0.9:1",
+            true,
+            "10.0.0.2:4370 10.0.0.4:4370 [fd00::6]:4370",
+            "",
+        ),
+        (
+            "[fd00::9]:1",
+            true,
+            "10.0.0.4:4370 [fd00::2]:4370 [fd00::6]:4370",
+            "",
+        ),
+    ] {
+        let dns = Dns::new(DnsOptions {
+            name: NAME.to_owned(),
+            app: "convoke".to_owned(),
+            record: DnsRecord::Srv,
+            server: Some(server.address()),
+        });
+        dns.set_local_address(local.parse().unwrap());
+        if is_dual_stack {
+            dns.set_dual_stack();
+        }
+        let seeds = dns.discover().await.unwrap();
+        let mut seeds: Vec<_> = seeds.iter().map(ToString::to_string).collect();
+        seeds.sort();
+        assert_eq!(seeds.join(" "), reached);
+        let hosts = dns.listed_hosts().into_iter();
+        let failed = hosts.filter_map(|host| host.failure.and(Some(host.name)));
+        assert_eq!(failed.collect::<String>(), awaited);
     }
 }
 
