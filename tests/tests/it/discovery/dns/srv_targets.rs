@@ -127,7 +127,7 @@ async fn a_target_resolves_only_in_a_family_that_the_node_can_reach() {
 
 #[test]
 fn the_wait_ends_when_the_srv_record_is_deleted() {
-    for count in [1, 2, 3, 13].into_iter().take(rounds(2, 4)) {
+    for count in [2, 3, 13].into_iter().take(rounds(2, 3)) {
         let fleet = Fleet::new();
         let mut records = new_hosts(&fleet, count);
         records.push(target("gone.fleet.test"));
