@@ -54,9 +54,10 @@ pub enum ServiceError {
     /// The node did not obtain the cluster's keys within 15 s. Nothing has changed.
     #[error("this node does not have the cluster's keys yet: retry when it is ready")]
     Synchronizing,
-    /// The node was removed from its cluster, and joining again would drop the write or the event. Nothing has changed.
+    /// The node was removed from its cluster, so its keys are outdated, and joining again would drop a write or
+    /// an event. Nothing has changed. [`Kv::stale`](super::Kv::stale) reads the old keys.
     #[error(
-        "this node was removed from its cluster, and would lose the write or the event when it joins again: use a member, or first {}",
+        "this node was removed from its cluster, so its keys are outdated, and it takes no writes or events: use a member, or first {}",
         convoke_core::remedy::Step::JOIN_A_MEMBER
     )]
     Removed,

@@ -15,6 +15,9 @@ const UNREADY_AFTER: Duration = Duration::from_secs(30);
 /// few round trips. This is shorter than the default `suspicion_min`, after which a restarted node answers
 /// lookups without quorum, so that its first answer has the tags of those that restarted with it.
 const WAIVED_AFTER: Duration = Duration::from_secs(2);
+/// How long a node lacks quorum before it gives the values that it has stored. At boot, the network can be
+/// several seconds late.
+const READS_WAIVED_AFTER: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Fetch {
@@ -22,6 +25,8 @@ pub(super) struct Fetch {
     keys: Wait,
     /// Runs while the node is a member without quorum.
     quorum: Wait,
+    /// Runs while the node has no quorum.
+    reads: Wait,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,20 +40,24 @@ enum Wait {
 }
 
 impl Fetch {
-    /// `lacks_quorum` is false for a node that has yet to enter its first cluster.
-    pub(super) fn follow(&mut self, now: Instant, phase: Phase, lacks_quorum: bool) {
+    /// `is_member` is false for a node that has yet to enter its first cluster.
+    pub(super) fn follow(&mut self, now: Instant, phase: Phase, has_quorum: bool, is_member: bool) {
         // A stopping node announces no change.
         if phase == Phase::Draining {
             *self = Self {
                 keys: self.keys.stopped(),
                 quorum: self.quorum.stopped(),
+                reads: self.reads.stopped(),
             };
             return;
         }
-        self.quorum = if lacks_quorum {
-            self.quorum.advanced(now, WAIVED_AFTER)
-        } else {
-            Wait::Idle
+        self.quorum = match is_member && !has_quorum {
+            true => self.quorum.advanced(now, WAIVED_AFTER),
+            false => Wait::Idle,
+        };
+        self.reads = match has_quorum {
+            true => Wait::Idle,
+            false => self.reads.advanced(now, READS_WAIVED_AFTER),
         };
         self.keys = match phase {
             Phase::Synchronizing if !self.is_waived() => self.keys.advanced(now, UNREADY_AFTER),
@@ -63,12 +72,17 @@ impl Fetch {
         self.quorum == Wait::Overdue
     }
 
+    pub(super) fn are_reads_waived(self) -> bool {
+        self.reads == Wait::Overdue
+    }
+
     pub(super) fn is_unready(self) -> bool {
         self.keys == Wait::Overdue && !self.is_waived()
     }
 
     pub(super) fn due(self) -> Option<Instant> {
-        self.keys.due().into_iter().chain(self.quorum.due()).min()
+        let waits = [self.keys, self.quorum, self.reads];
+        waits.into_iter().filter_map(Wait::due).min()
     }
 }
 

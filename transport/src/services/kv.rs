@@ -21,9 +21,9 @@ use super::task::{Task, Weight};
 /// fails with [`ServiceError::Stopped`] after the node has stopped, and writes are
 /// [rejected](super::Rejected::Draining) while it drains.
 ///
-/// Until the node is [ready](crate::Node::ready), it cannot know that a key does not exist. Until
-/// then, `list`, `watch`, a `get` of a missing key and a write of a cluster-wide key wait for readiness.
-/// After 15 s they fail with [`ServiceError::Synchronizing`], and have no effect.
+/// Until the node is [ready](crate::Node::ready), its keys may be outdated. Until then, reads and writes of
+/// cluster-wide keys wait. After 15 s they fail with [`ServiceError::Synchronizing`], and have no effect. A member
+/// that has restarted without quorum cannot become ready, so after 10 s, `get` returns the values that it has.
 ///
 /// A write of a cluster-wide key also needs quorum. It waits for that in the same way, and then fails with
 /// [`ServiceError::NoQuorum`]. While the node is out of contact, a read that would leave out a key of another
@@ -110,16 +110,22 @@ impl<'a> Kv<'a> {
     }
 
     /// The entry of a key, if it has a value. Cancel safe.
+    ///
+    /// # Errors
+    /// If the node is not ready in time, or was [removed](ServiceError::Removed). A value that it owns is always
+    /// returned at once.
     pub async fn get(self, key: impl Into<Key>) -> Result<Option<Arc<Entry>>, ServiceError> {
         let key = key.into();
+        let need = self.need_to_get(&key).await?;
         let allows_stale = self.allows_stale;
         let get = move |task: &mut Task, is_met: bool| {
-            let entry = task.machine.get(&key).cloned();
-            // A damaged log can hold a value that this node has deleted itself.
-            let is_trusted = key.owner.is_some() || task.disk.notes.missing.files.is_empty();
-            if !is_met {
-                return Ok((entry.is_some() && is_trusted).then_some(entry));
+            if need != Need::Nothing && task.links.view().is_removed() {
+                return Err(ServiceError::Removed);
             }
+            if !is_met {
+                return Ok(None);
+            }
+            let entry = task.machine.get(&key).cloned();
             match task.uncertainty {
                 Some(cause) if entry.is_none() && task.is_in_doubt(&key) && !allows_stale => {
                     Err(ServiceError::Uncertain(cause))
@@ -127,9 +133,23 @@ impl<'a> Kv<'a> {
                 _ => Ok(Some(entry)),
             }
         };
-        (self.services)
-            .run_when(self.need_to_read(), Weight::Light, get)
-            .await
+        self.services.run_when(need, Weight::Light, get).await
+    }
+
+    async fn need_to_get(self, key: &Key) -> Result<Need, ServiceError> {
+        let links = &self.services.links;
+        if self.allows_stale || links.status.borrow().knows_keys() {
+            return Ok(self.need_to_read());
+        }
+        let is_own = key.owner.as_ref() == Some(links.shared.name());
+        let key = key.clone();
+        let is_stored =
+            (self.services).run_as(Weight::Light, move |task| task.machine.get(&key).is_some());
+        Ok(match is_stored.await? {
+            true if is_own => Need::Nothing,
+            true => Need::StoredKey,
+            false => Need::Keys,
+        })
     }
 
     /// The cluster-wide and node-owned entries whose key starts with `prefix`, sorted by key and then

@@ -41,6 +41,8 @@ pub(super) struct Status {
     pub(super) has_reached: bool,
     /// Whether the node serves even without the keys, because it is a member without quorum.
     pub(super) are_keys_waived: bool,
+    /// Whether the node has lacked quorum for so long that it gives the values that it has stored.
+    pub(super) are_reads_waived: bool,
     /// The node may act for the cluster if it has quorum, and is not down.
     pub(super) has_quorum: bool,
     pub(super) is_down: bool,

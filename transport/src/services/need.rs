@@ -22,6 +22,9 @@ pub(super) enum Need {
     Nothing,
     /// A read.
     Keys,
+    /// A read of a key that the node has. A node that stays without quorum cannot learn of a later value,
+    /// unless a damaged log has brought back one that it had replaced itself.
+    StoredKey,
     /// An event.
     Quorum,
     /// A write of a cluster-wide key.
@@ -39,7 +42,8 @@ impl Need {
             Self::Quorum if !status.has_quorum => Err(ServiceError::NoQuorum),
             Self::Quorum => (!status.is_down).ok_or(ServiceError::Down),
             Self::LastKnownKeys if status.are_keys_waived && status.missing.is_empty() => Ok(()),
-            Self::LastKnownKeys => Self::Keys.check(status),
+            Self::StoredKey if status.are_reads_waived && status.missing.files.is_empty() => Ok(()),
+            Self::LastKnownKeys | Self::StoredKey => Self::Keys.check(status),
             Self::KeysAndQuorum => {
                 // In this order, quorum is blamed only where the override would help.
                 Self::LastKnownKeys.check(status)?;

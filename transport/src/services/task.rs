@@ -219,11 +219,13 @@ impl Task {
     fn follow_fetch(&mut self, now: Instant) {
         // A new node lacks quorum for as long as its join takes, which says nothing about its side.
         let is_member = self.was_member || self.has_reached;
-        let lacks_quorum = is_member && !self.links.view().quorum();
-        (self.fetch).follow(now, self.machine.lifecycle().phase, lacks_quorum);
-        let is_waived = self.fetch.is_waived();
+        let has_quorum = self.links.view().quorum();
+        (self.fetch).follow(now, self.machine.lifecycle().phase, has_quorum, is_member);
         self.links.status.send_if_modified(|status| {
-            std::mem::replace(&mut status.are_keys_waived, is_waived) != is_waived
+            let before = [status.are_keys_waived, status.are_reads_waived];
+            status.are_keys_waived = self.fetch.is_waived();
+            status.are_reads_waived = self.fetch.are_reads_waived();
+            before != [status.are_keys_waived, status.are_reads_waived]
         });
     }
 
@@ -249,6 +251,7 @@ impl Task {
             has_quorum: view.quorum(),
             is_down: view.down().is_some(),
             are_keys_waived: self.fetch.is_waived(),
+            are_reads_waived: self.fetch.are_reads_waived(),
             missing: MissingKeys {
                 witness: self.witness.clone(),
                 ..self.disk.notes.missing.clone()
@@ -306,9 +309,13 @@ impl Task {
         self.entering = Some(self.disk.flush());
     }
 
-    /// Makes the values from before the node's first cluster lose every conflict.
+    /// Makes the values from before the node's first cluster lose every conflict, and keeps a backup.
     pub(super) fn demote_kv(&mut self) {
-        self.machine.demote_kv(self.now());
+        if let Some(former) = self.machine.demote_kv(self.now()) {
+            let cause =
+                "this node has entered a cluster, whose values replace its own for the same keys";
+            self.disk.back_up(Backup::new(former, cause));
+        }
         self.entering = Some(self.disk.flush());
     }
 

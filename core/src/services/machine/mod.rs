@@ -247,9 +247,10 @@ impl Services {
     }
 
     /// Makes the cluster-wide keys that this node wrote alone lose every conflict with those of a cluster.
-    pub fn demote_kv(&mut self, now: Now) {
+    /// Returns the former state, if it had a value that the cluster can replace.
+    pub fn demote_kv(&mut self, now: Now) -> Option<Record> {
         self.cx.now = now;
-        self.kv.demote(&mut self.cx);
+        self.kv.demote(&mut self.cx)
     }
 
     // ---- readiness ----

@@ -112,6 +112,37 @@ async fn the_override_works_after_a_restart_without_quorum() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_read_after_a_restart_is_current_although_the_network_is_late() {
+    let (cluster, nodes) = split(3, 1).await;
+    nodes[1].kv().put("mode", "second").await.unwrap();
+    let node = restart(&cluster[0]).await;
+    let repair = async {
+        sleep(secs(4)).await;
+        cluster.heal();
+    };
+    let (entry, ()) = tokio::join!(node.kv().get("mode"), repair);
+    assert_eq!(entry.unwrap().unwrap().value(), b"second");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_without_quorum_gives_owned_keys_at_once_and_stored_ones_after_ten_seconds() {
+    let (cluster, nodes) = split(3, 1).await;
+    let owned = Key::owned(nodes[0].name(), "load");
+    nodes[0].kv().put(owned.clone(), "1").await.unwrap();
+    let node = restart(&cluster[0]).await;
+    let began = Instant::now();
+    let load = within(ms(10), node.kv().get(owned)).await;
+    assert_eq!(load.unwrap().unwrap().value(), b"1");
+    let (stored, missing) = tokio::join!(
+        async { (node.kv().get("mode").await, began.elapsed()) },
+        node.kv().get("other"),
+    );
+    assert_eq!(stored.0.unwrap().unwrap().value(), b"first");
+    assert!((secs(9)..secs(11)).contains(&stored.1), "{:?}", stored.1);
+    assert_matches!(missing, Err(ServiceError::Synchronizing));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_write_that_no_peer_confirms_fails_and_may_still_spread() {
     let (cluster, nodes) = stored_fleet(3).await;
     cluster.faults().silence(nodes[0].rpc_address());

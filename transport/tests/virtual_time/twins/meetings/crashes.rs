@@ -119,7 +119,9 @@ async fn expect_lost_conflict(testbed: &Testbed, case: &str) {
     start_seeded(testbed, &[HOST], &[0]).await;
     sleep(secs(15)).await;
     expect_keys(testbed, &[0, 1, 2], "a=a b=b db=a", case).await;
-    assert_eq!(backups(&testbed[HOST]), [""; 0], "{case}");
+    // A start that completes the move saves the keys again.
+    let saved = backups(&testbed[HOST]);
+    assert_eq!(saved.first().unwrap(), "b=b db=b", "{case}");
 }
 
 #[tokio::test(start_paused = true)]

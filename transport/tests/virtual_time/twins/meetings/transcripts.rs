@@ -158,7 +158,8 @@ async fn a_join_replaces_the_keys_of_a_single_node_and_discovery_keeps_them() {
         > start 3 with seed 0
         > show
         [0, 1, 2, 3] db=cluster discovered=yes
-        backup on 2: db=two joined=yes";
+        backup on 2: db=two joined=yes
+        backup on 3: db=three discovered=yes";
     check(transcript).await;
 }
 
