@@ -203,6 +203,14 @@ impl Overload {
         self.was_saturated(HALF_LIFE, now)
     }
 
+    /// Whether the node can take on some work, although it may still be slowed: replies arrive, and in time.
+    /// After saturation, the fleet needs all its capacity for a while.
+    pub(crate) fn is_calm(&self, config: &Config, now: Instant) -> bool {
+        let has_replies = self.timely.is_some_and(|at| now.since(at) < HALF_LIFE);
+        (!self.is_slowed() || (has_replies && self.doubt.is_none()))
+            && !self.was_saturated(config.quorum_overlap_max(), now)
+    }
+
     /// Whether the node is saturated, and will stay so while the delay lasts.
     pub(crate) fn has_deep_queue(&self, now: Instant) -> bool {
         // Rule: shallow-queues-keep-probes

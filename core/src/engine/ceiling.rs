@@ -113,6 +113,8 @@ fn screen(message: &mut Message, admits: &mut impl FnMut(Life) -> bool) -> bool 
         | Message::Nack(_)
         | Message::Compare(_)
         | Message::Want(_)
+        | Message::QuorumQuery(_)
+        | Message::QuorumProof(_)
         | Message::WrongCluster(_) => {}
     }
     true

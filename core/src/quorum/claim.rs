@@ -3,8 +3,11 @@
 //! The quorum rule and the split-brain policy can claim different things. Three of five nodes lack the
 //! four members of `static:4`, but are the majority that `keep-majority` keeps up.
 
+use std::cmp::Reverse;
+
 use crate::context::Context;
 use crate::model::name::NodeId;
+use crate::model::time::Instant;
 use crate::voting::VotingState;
 
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +40,20 @@ impl Need {
         };
         ids.retain(|&id| id != cx.me);
         ids
+    }
+
+    /// The latest time since which enough pings were sent and answered. `answers` has the time for each node.
+    pub(super) fn met_since(
+        self,
+        cx: &Context<'_>,
+        voting: &VotingState,
+        answers: impl Iterator<Item = (NodeId, Instant)>,
+    ) -> Option<Instant> {
+        let mut answers: Vec<_> = answers.collect();
+        answers.sort_by_key(|&(_, sent)| Reverse(sent));
+        let (ids, times): (Vec<_>, Vec<_>) = answers.into_iter().unzip();
+        let needed = self.first_quorum(cx, voting, &ids)?.len();
+        Some(times[..needed].last().copied().unwrap_or(cx.now))
     }
 
     /// The shortest start of `others` that meets the need together with the local node.

@@ -217,6 +217,8 @@ pub fn message_bytes(message: &Message) -> usize {
         Message::Records(rumors) => size(rumors),
         Message::Want(ids) => size(ids),
         Message::WrongCluster(process) => size(process),
+        Message::QuorumQuery(seq) => size(seq),
+        Message::QuorumProof(proof) => size(proof),
         Message::Failures(failures) => size(failures),
         Message::Refutations(refutations) => size(refutations),
     };
@@ -244,6 +246,8 @@ pub(crate) mod kind {
     pub(crate) const VOTE: u8 = 17;
     pub(super) const MARKER: u8 = 18;
     pub(super) const IDENTITY: u8 = 19;
+    pub(super) const QUORUM_QUERY: u8 = 20;
+    pub(super) const QUORUM_PROOF: u8 = 21;
 }
 
 fn encode_message(message: &Message, out: &mut Vec<u8>) {
@@ -264,6 +268,8 @@ fn encode_message(message: &Message, out: &mut Vec<u8>) {
         Message::Failures(failures) => put(kind::FAILURES, failures, out),
         Message::Refutations(refutations) => put(kind::REFUTATIONS, refutations, out),
         Message::WrongCluster(process) => put(kind::WRONG_CLUSTER, process, out),
+        Message::QuorumQuery(seq) => put(kind::QUORUM_QUERY, seq, out),
+        Message::QuorumProof(proof) => put(kind::QUORUM_PROOF, proof, out),
     }
 }
 
@@ -361,6 +367,8 @@ fn decode_body(kind: u8, body: &mut Reader<'_>) -> Result<Option<Message>, Fault
         kind::WRONG_CLUSTER => Message::WrongCluster(body.take()?),
         kind::FAILURES => Message::Failures(body.list(FAILURES_MAX, Reader::take)?),
         kind::REFUTATIONS => Message::Refutations(body.refutations()?),
+        kind::QUORUM_QUERY => Message::QuorumQuery(body.take()?),
+        kind::QUORUM_PROOF => Message::QuorumProof(body.take()?),
         _ => return Ok(None),
     }))
 }

@@ -99,7 +99,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bodies_never_panic(kind in 0..20u8, body in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_bodies_never_panic(kind in 0..22u8, body in prop::collection::vec(any::<u8>(), 0..200)) {
         let _ = decode(&raw(kind, &body));
     }
 

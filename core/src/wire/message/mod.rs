@@ -98,6 +98,10 @@ pub enum Message {
     Want(Vec<NodeId>),
     /// Reports that a packet was for a cluster that this process is not in.
     WrongCluster(Instance),
+    /// Asks when a majority of the voters was last in the receiver's reach.
+    QuorumQuery(SeqNo),
+    /// The answer to that, once there is a recent one.
+    QuorumProof(QuorumProof),
 }
 
 impl Message {
@@ -173,6 +177,15 @@ pub struct PingRequest {
 pub struct Nack {
     /// The sequence number of the [`PingRequest`].
     pub seq: SeqNo,
+}
+
+/// States that a majority of the voters has recently been in the sender's reach.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuorumProof {
+    /// The sequence number of the [`Message::QuorumQuery`].
+    pub seq: SeqNo,
+    /// How long ago that was at most, in milliseconds.
+    pub age_ms: u32,
 }
 
 /// The sender's own suspicion of a member. It is never forwarded.

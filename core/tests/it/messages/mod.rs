@@ -6,8 +6,8 @@ use std::sync::Arc;
 use convoke_core::member::Standing;
 use convoke_core::message::{
     Ack, Compare, Failed, IdPrefix, Intent, JoinGranted, JoinRefused, JoinRequest, Message, Nack,
-    Ping, PingRequest, Range, RangeHash, Refusal, Refutation, Refutations, Rumor, SeqNo, Short,
-    Summaries, Suspect,
+    Ping, PingRequest, QuorumProof, Range, RangeHash, Refusal, Refutation, Refutations, Rumor,
+    SeqNo, Short, Summaries, Suspect,
 };
 use convoke_core::{Admission, ClusterId, Incarnation, Instance, Life, NodeId, NodeName, Profile};
 use proptest::prelude::*;
@@ -65,6 +65,9 @@ fn probing() -> impl Strategy<Value = Message> {
             })
         }),
         seq().prop_map(|seq| Message::Nack(Nack { seq })),
+        seq().prop_map(Message::QuorumQuery),
+        (seq(), any::<u32>())
+            .prop_map(|(seq, age_ms)| Message::QuorumProof(QuorumProof { seq, age_ms })),
         (id(), life(), any::<bool>())
             .prop_map(|(id, life, refused)| { Message::Suspect(Suspect { id, life, refused }) }),
     ]

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use convoke_core::sim::report::Net;
 use convoke_core::sim::{Burden, Health, Machine};
-use convoke_core::voting::NoQuorum;
 use convoke_core::{Config, Event, Uncertainty, observers};
 
-use super::{World, ms, s, scaled, seeded};
+use super::overload::delay;
+use super::voting::with_quorum;
+use super::{World, group, ms, s, scaled, seeded};
 
 /// The time within which a side of at most 3% stops, with the LAN profile.
 const RACK_STOPS_WITHIN: Duration = Duration::from_secs(10);
@@ -275,9 +276,9 @@ fn members_that_died_during_a_cut_stay_failed_and_the_rack_soon_knows() {
 }
 
 /// A slowed node cannot tell the failures of a rack from the first ones of a cut that leaves it in the
-/// minority. Its list shows the other voters either way.
+/// minority, except by asking the voters.
 #[test]
-fn a_voter_that_is_slowed_when_a_rack_fails_withholds_quorum_for_the_length_of_the_bound() {
+fn a_voter_that_is_slowed_when_a_rack_fails_has_quorum_by_the_answers_of_the_others() {
     let mut world = fleet(1, 100, Net::Lan, |node| node < 5);
     world
         .network
@@ -288,12 +289,84 @@ fn a_voter_that_is_slowed_when_a_rack_fails_withholds_quorum_for_the_length_of_t
     let slowed = world.run_until(s(8), |world| world.nodes[0].engine().slowdown() > 1);
     slowed.expect("the burst slows the voter");
     world.burdens.clear();
-    world.run_for(s(14));
-    let status = world.nodes[0].engine().quorum_status();
-    assert_eq!(status.reason(), Some(&NoQuorum::Overloaded));
-    assert!(status.unreachable().is_empty());
-    let back = world.run_until(s(14), |world| world.nodes[0].engine().has_quorum());
-    back.expect("quorum returns by itself");
+    world.run_for(s(3));
+    let lacks_quorum = |world: &World| !world.nodes[0].engine().has_quorum();
+    assert_eq!(world.run_until(s(30), lacks_quorum), None);
+}
+
+/// Slows every node, and ends the cause.
+fn slow_moment(world: &mut World) {
+    let usual = world.network.delay.clone();
+    delay(world, 400);
+    let are_slowed = |world: &World| world.nodes.iter().all(|it| it.engine().slowdown() > 1);
+    world.run_until(s(30), are_slowed).expect("a slowdown");
+    world.network.delay = usual;
+    world.run_for(s(2));
+}
+
+#[test]
+fn crashed_workers_cost_no_quorum_after_a_slow_moment() {
+    for seed in 0..6 {
+        let mut world = fleet(seed, 13, Net::Lan, |node| node < 3);
+        slow_moment(&mut world);
+        (10..13).for_each(|worker| world.kill(worker));
+        let lacks_quorum = |world: &World| with_quorum(world) != world.running();
+        assert_eq!(world.run_until(s(30), lacks_quorum), None, "seed {seed}");
+    }
+}
+
+#[test]
+fn after_a_slow_moment_only_the_majority_has_quorum_beside_a_cut() {
+    for seed in 0..6 {
+        let mut world = fleet(seed, 13, Net::Lan, |_| true);
+        slow_moment(&mut world);
+        world.network.cut_into(&[group(0, 7), group(7, 13)]);
+        world.run_for(s(12));
+        assert!(with_quorum(&world).starts_with(&group(0, 7)), "seed {seed}");
+        world.run_for(s(12));
+        let is_wrong = |world: &World| with_quorum(world) != group(0, 7);
+        assert_eq!(world.run_until(s(30), is_wrong), None, "seed {seed}");
+    }
+}
+
+/// The first cut gives the nodes a proof, which must not outlast the second.
+#[test]
+fn a_slowed_minority_loses_quorum_in_time_after_a_second_cut() {
+    for (seed, pause) in (0..).zip([4, 8, 12, 16]) {
+        let mut world = fleet(seed, 64, Net::Lan, |_| true);
+        delay(&mut world, 250);
+        world.run_for(s(30));
+        world.network.cut_into(&[group(0, 58), group(58, 64)]);
+        world.run_for(s(pause));
+        (world.network).cut_into(&[group(0, 25), group(25, 58), group(58, 64)]);
+        world.run_for(world.config.quorum_overlap_max());
+        let has_quorum = |world: &World| with_quorum(world).iter().any(|&node| node < 25);
+        assert_eq!(world.run_until(s(30), has_quorum), None, "after {pause} s");
+    }
+}
+
+#[test]
+fn slowed_workers_regain_quorum_without_all_asking_the_voters() {
+    let size = scaled(400, 3000);
+    let mut world = fleet(1, size, Net::Lan, |node| node < 5);
+    slow_moment(&mut world);
+    let streams = |world: &World, node: usize| world.nodes[node].sent.reliable;
+    let before: Vec<_> = (0..size).map(|node| streams(&world, node)).collect();
+    (size * 9 / 10..size).for_each(|worker| world.kill(worker));
+    // Without proofs, all workers lack quorum for 24 s.
+    let mut lacking = 0;
+    for _ in 0..300 {
+        world.run_for(ms(100));
+        lacking += world.running().len() - with_quorum(&world).len();
+    }
+    let seconds = lacking as f64 / 10.0 / world.running().len() as f64;
+    println!("a member lacks quorum for {seconds:.2} s on average");
+    assert!(seconds < 1.0 && with_quorum(&world) == world.running());
+    let busiest = (0..size)
+        .map(|node| streams(&world, node) - before[node])
+        .max();
+    println!("the busiest of {size} members has sent {busiest:?} streams");
+    assert!(busiest < Some(400), "{busiest:?}");
 }
 
 #[test]
