@@ -329,9 +329,9 @@ impl Agent {
             || reloaded.cluster.discovery == running.cluster.discovery
         {
             self.node.set_bootstrap(reloaded.bootstrap()).await;
-            self.node
-                .set_has_founder(reloaded.engine().has_founder)
-                .await;
+            let engine = reloaded.engine();
+            self.node.set_has_founder(engine.has_founder).await;
+            self.node.set_intended_voters(engine.intended_voters).await;
             self.api.expected().send_replace(reloaded.cluster.expect);
         }
         Ok(())

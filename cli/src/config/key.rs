@@ -180,7 +180,7 @@ fn cluster() -> Vec<Key> {
         key(
             "cluster.expect",
             |s| &mut s.cluster.expect,
-            "Intended cluster size. A new node has no quorum until it joins a member that has quorum, or meets a majority of this many nodes, itself included. If unset, static discovery waits for a majority of the seeds and other strategies for no other node. Afterwards, fewer members only cause a warning.",
+            "Intended cluster size. A new node has no quorum until it joins a member that has quorum, or meets a majority of this many nodes, itself included. If unset, static discovery waits for a majority of the seeds and other strategies for one other node. Afterwards, failed voters keep their seats down to this number, and fewer members cause a warning.",
         )
         .example("3")
         .within(1, 1_000_000),

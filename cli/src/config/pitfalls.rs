@@ -1,20 +1,9 @@
 //! Valid settings of discovery that are likely to go wrong. `config import` and `config check` name them.
 
-use convoke::{Bootstrap, Host};
+use convoke::Host;
 
 use super::Settings;
 use super::choice::{Discovery, RecordType};
-
-/// A remark on `cluster.expect`, if a new node that discovers nobody would form a cluster of its own.
-pub(super) fn founds_alone(settings: &Settings) -> Option<String> {
-    let discovery = settings.cluster.discovery;
-    (discovery != Discovery::Manual && settings.bootstrap() == Bootstrap::Alone).then(|| {
-        format!(
-            "is not set, so a new node becomes ready alone and empty if {discovery} discovery finds no \
-             running member, and a rollout can lose every key: set it to the number of nodes that vote"
-        )
-    })
-}
 
 /// A remark on `node.name`, if DNS discovery would look for this node under another name. Nobody needs to
 /// find a worker. A running node also gives it, in its log and as a remedy.

@@ -325,7 +325,9 @@ impl Settings {
             (Some(nodes), _) => Bootstrap::Expect(nodes),
             (None, Discovery::Static) => convoke::seeds::bootstrap(&self.cluster.seeds),
             (None, _) if self.cluster.founder != Founder::Any => Bootstrap::Founder,
-            (None, _) => Bootstrap::Alone,
+            (None, Discovery::Manual) => Bootstrap::Alone,
+            // An empty answer is no evidence that there is no cluster.
+            (None, _) => Bootstrap::Expect(2),
         }
     }
 
@@ -334,6 +336,13 @@ impl Settings {
         EngineConfig {
             autoclean: self.cluster.autoclean.0,
             has_founder: matches!(self.cluster.founder, Founder::Node(_)),
+            intended_voters: match (self.cluster.expect, self.cluster.discovery) {
+                (Some(nodes), _) => nodes,
+                (None, Discovery::Static) => {
+                    self.cluster.seeds.len().try_into().unwrap_or(u32::MAX)
+                }
+                (None, _) => 0,
+            },
             split_brain: self.split_brain(),
             stable_after: self.cluster.stable_after,
             ..self.engine.clone()

@@ -8,7 +8,7 @@
 /// as its failure.
 pub(crate) const ISOLATING_PEERS_MIN: usize = 2;
 
-/// Failed voters yield their seats down to this number. A smaller set survives no failure, so nobody
+/// Absent voters keep their seats down to this number. A smaller set survives no failure, so nobody
 /// would gain.
 pub(crate) const SEATS_MIN: usize = 3;
 

@@ -149,16 +149,16 @@ impl QuorumStatus {
     }
 
     /// Computes the margin of a side that has quorum. `has_heir`: the node is alone, or another member
-    /// could take over its seat.
-    pub(super) fn assess(&mut self, config: &Config, me: NodeId, has_heir: bool) {
+    /// could take over its seat. `gone`: the voters that have stopped or were reaped.
+    pub(super) fn assess(&mut self, config: &Config, me: NodeId, has_heir: bool, gone: Seats) {
         let Some(set) = &self.set else {
             return;
         };
         let others = self.working.without(set.seats(|voter| voter.id() == me));
         self.margin = Some(set.margin(self.working, config).unwrap_or(0));
-        // If all voters work, the node can be voted out, even if the others are not a quorum of the
-        // current set.
-        self.is_spare = set.serves(others, config) || (self.working == set.all() && has_heir);
+        // If all other voters work, the node can be voted out, even if they are not a quorum of the current set.
+        let can_vote = self.working == set.all().without(gone) && set.serves(self.working, config);
+        self.is_spare = set.serves(others, config) || (can_vote && has_heir);
     }
 
     fn names(&self, seats: Seats) -> Vec<NodeName> {
@@ -234,7 +234,7 @@ impl NoQuorum {
                 let seeds = &self.unmet();
                 f.write_str("waiting to join a member that has quorum, or to meet ")?;
                 match seeds.is_empty() {
-                    true => write!(f, "a majority of {} (met {met}, need {needed})", Setting("cluster.expect")),
+                    true => write!(f, "enough nodes for a new cluster (met {met}, need {needed}; see {})", Setting("cluster.expect")),
                     false => write!(f, "a majority of the seeds (met {met}, need {needed}); not met: {}", list(seeds)),
                 }
             }

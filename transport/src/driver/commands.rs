@@ -45,6 +45,10 @@ impl Driver {
                 self.engine.set_has_founder(now, has_founder);
                 answer(reply, ());
             }
+            Command::SetIntendedVoters(voters, reply) => {
+                self.engine.set_intended_voters(voters);
+                answer(reply, ());
+            }
             Command::SetBootstrap(bootstrap, reply) => {
                 self.seeds.retain_identified(bootstrap.seeds());
                 self.bootstrap = bootstrap;

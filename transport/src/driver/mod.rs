@@ -323,7 +323,7 @@ impl Driver {
             }
             Input::Dialed { target, result } => self.on_dialed(now, &target, result),
             Input::Unreachable { target, failure } => self.on_unreachable(now, &target, failure),
-            Input::Severed { link, cause } => self.on_severed(now, &link, &cause),
+            Input::Severed(link) => self.on_severed(now, &link),
             Input::PortClosed(contact) => self.engine.handle_refused(now, &contact),
             Input::CrashHint(contact) => self.engine.handle_crash_hint(now, &contact),
             Input::HostChecked(at, answered) => self.engine.handle_host_check(now, &at, answered),

@@ -131,10 +131,13 @@ impl Driver {
     }
 
     pub(super) fn on_unreachable(&mut self, now: Instant, target: &Target, failure: Failure) {
-        let reason = failure.to_string();
-        self.on_seed_failed(address_of(target), failure);
         self.forget_join_route(target);
-        self.engine.handle_unreachable(now, target, &reason);
+        if failure.is_severed {
+            self.engine.handle_severed(now, target);
+        } else {
+            (self.engine).handle_unreachable(now, target, &failure.to_string());
+        }
+        self.on_seed_failed(address_of(target), failure);
     }
 
     pub(super) fn on_seed_failed(&mut self, seed: SocketAddr, failure: Failure) {

@@ -17,6 +17,8 @@ pub struct Failure {
     pub cause: Cause,
     /// What happened, worded to follow the address.
     pub(crate) words: String,
+    /// One of the two nodes has closed their connections on purpose, so the peer runs.
+    pub(crate) is_severed: bool,
 }
 
 /// The kind of a [`Failure`].
@@ -54,6 +56,7 @@ impl Failure {
             address,
             cause,
             words,
+            is_severed: false,
         }
     }
 }

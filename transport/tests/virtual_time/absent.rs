@@ -82,8 +82,24 @@ impl World {
         // A member that the first copies of a join miss gets it in the next gossip round, 200 ms later.
         converged(ms(300), &self.running).await;
         if self.running.len() > 1 {
-            voted(ms(100), &self.running).await;
+            self.voted().await;
         }
+    }
+
+    /// Waits until all running nodes are voters. Absent ones keep their seats down to three.
+    async fn voted(&self) {
+        until(ms(100), "the running nodes are the voters", || {
+            self.running.iter().find_map(|node| {
+                let view = node.view();
+                let status = view.quorum_status();
+                let present = status.voters().filter(|it| !self.absent.contains(*it));
+                let is_right = view.quorum()
+                    && present.count() == self.running.len()
+                    && status.voters().count() <= self.running.len().max(3);
+                (!is_right).then(|| format!("{node:?} has {status:?}"))
+            })
+        })
+        .await;
     }
 
     async fn stop(&mut self, index: usize, is_graceful: bool) -> NodeName {
@@ -98,7 +114,7 @@ impl World {
 
     async fn reap(&self, name: &NodeName) {
         all_hold(secs(12), &self.running, name, None).await;
-        voted(ms(100), &self.running).await;
+        self.voted().await;
     }
 
     /// Waits until every node's own record lists exactly the absent members.

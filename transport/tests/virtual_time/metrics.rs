@@ -75,7 +75,8 @@ async fn metrics_follow_a_leave_a_crash_and_a_removal() {
         reaches(secs(2), node, series, 1.0..).await;
     }
 
-    node.remove_member(nodes[1].name()).await.unwrap();
+    let removal = node.remove_member_without_quorum(nodes[1].name());
+    removal.await.unwrap();
     let sample = scrape(node);
     let members = ["alive", "suspect", "failed", "left"]
         .map(|state| sample[&format!("members{{state={state}}}")]);

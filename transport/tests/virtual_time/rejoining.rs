@@ -60,7 +60,7 @@ async fn a_node_joins_one_that_has_left_while_it_closes_their_connection() {
 /// The close of a new connection is reported both as a failed dial and as a lost request. A node that has
 /// stalled handles the two reports at once.
 #[tokio::test(start_paused = true)]
-async fn one_close_costs_a_join_only_one_of_its_two_attempts() {
+async fn a_join_outlasts_two_reports_of_one_close() {
     let (cluster, nodes) = stored_fleet(3).await;
     cluster.faults().set_delay(DELAY);
     nodes[0].remove_member(nodes[2].name()).await.unwrap();

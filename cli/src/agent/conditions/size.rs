@@ -96,8 +96,9 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
         ("cannot write", &voting.unwritable),
     ]);
 
-    let has_no_margin =
-        voting.margin == Some(0) && meant.max(voting.voters) >= SIZE_WITH_MARGIN_MIN;
+    // An absent voter keeps its seat even if the cluster is meant to do without it.
+    let reachable = voting.voters.saturating_sub(voting.unreachable.len());
+    let has_no_margin = voting.margin == Some(0) && meant.max(reachable) >= SIZE_WITH_MARGIN_MIN;
     let no_margin = has_no_margin.then(|| {
         let message = match facts.workers {
             0 => format!("with {running} running, the cluster cannot lose another member"),

@@ -294,14 +294,12 @@ impl Conversion {
     }
 
     fn note_pitfalls(&mut self) {
-        for (path, note) in [
-            ("node.name", pitfalls::unfindable_name(&self.settings)),
-            ("cluster.expect", pitfalls::founds_alone(&self.settings)),
-        ] {
-            let origin = self.values.get(path).map(|(_, origin)| origin.clone());
-            if let Some(note) = note {
-                self.note(origin.unwrap_or(Origin::Default), path, note);
-            }
+        if let Some(note) = pitfalls::unfindable_name(&self.settings) {
+            let origin = self
+                .values
+                .get("node.name")
+                .map(|(_, origin)| origin.clone());
+            self.note(origin.unwrap_or(Origin::Default), "node.name", note);
         }
     }
 

@@ -46,7 +46,10 @@ fn the_template_is_valid_and_every_line_of_it_can_be_uncommented() {
         .filter(|key| effective.origin(key.path) != Origin::Default)
         .count();
     assert_eq!(set, key::all().len(), "the template shows every key");
-    assert_eq!(effective.settings.engine(), EngineConfig::lan());
+    let mut expected = EngineConfig::lan();
+    // The template's example of `cluster.expect`.
+    expected.intended_voters = 3;
+    assert_eq!(effective.settings.engine(), expected);
 }
 
 fn is_assignment(line: &str) -> bool {

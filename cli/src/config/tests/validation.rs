@@ -271,7 +271,7 @@ fn expect_takes_precedence_over_seeds_which_count_only_under_static_discovery() 
     ];
     assert_eq!(bootstrap(""), Bootstrap::Seeds(seeds.clone()));
     assert_eq!(bootstrap("discovery = 'manual'"), Bootstrap::Alone);
-    assert_eq!(bootstrap("discovery = 'mcast'"), Bootstrap::Alone);
+    assert_eq!(bootstrap("discovery = 'mcast'"), Bootstrap::Expect(2));
     assert_eq!(
         bootstrap("founder = 'convoke@127.0.0.1'\ndiscovery = 'manual'"),
         Bootstrap::Founder

@@ -96,8 +96,14 @@ impl Applicant {
         }
         if !self.is_foreign(cx) {
             // Only an explicit join readmits a removed node.
-            let automatic = request.admitted && request.intent != Intent::Explicit;
-            let removed = self.ended(cx).filter(|_| automatic);
+            let removed = match request.intent {
+                Intent::Explicit => None,
+                // A node that has just met the cluster cannot tell its own removal from a predecessor's.
+                _ if cx.roster.has_removed(&request.profile) => {
+                    cx.roster.ended(id, request.profile.life.admission)
+                }
+                _ => self.ended(cx).filter(|_| request.admitted),
+            };
             let refusal = removed.map(|admission| Refusal::Removed { admission });
             return refusal.or(local.yields.then_some(Refusal::SmallerCluster));
         }

@@ -179,6 +179,12 @@ impl Joining {
         Ok(())
     }
 
+    pub(super) fn on_severed(&mut self, cx: &mut Context<'_>, to: &Target) {
+        if self.target == *to && self.awaited.is_none() {
+            self.retry(cx);
+        }
+    }
+
     pub(super) fn on_refused(
         &mut self,
         cx: &mut Context<'_>,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::Roster;
 use super::sync_view::NEVER;
 use crate::members::address_book::KnownPeer;
-use crate::model::member::{Admission, Incarnation, Instance, Member};
+use crate::model::member::{Admission, Incarnation, Instance, Member, Profile};
 use crate::model::name::NodeId;
 use crate::model::time::Instant;
 
@@ -70,6 +70,13 @@ impl Roster {
     pub(crate) fn ended(&self, id: NodeId, admission: Admission) -> Option<Admission> {
         let removed_at = self.tombstones.get(id);
         removed_at.filter(|&removed_at| admission <= removed_at)
+    }
+
+    /// Whether a removal has hit this very process, and not only an earlier one with its name.
+    pub(crate) fn has_removed(&self, process: &Profile) -> bool {
+        let id = process.id();
+        self.tombstones.cover(id, process.life.admission)
+            && self.tombstones.has_process(id, process.instance)
     }
 
     pub(crate) fn tombstones(&self) -> impl Iterator<Item = (NodeId, Admission)> {

@@ -244,6 +244,9 @@ impl Roster {
             return Transition::Stale;
         }
         let removed = self.change(id, |roster| roster.table.take(id));
+        if let Some(member) = &removed {
+            self.tombstones.put_process(id, member.profile.instance);
+        }
         Transition::Removed(removed.map(Box::new))
     }
 }

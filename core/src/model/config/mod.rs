@@ -74,6 +74,10 @@ macro_rules! declare_config {
             /// [`Bootstrap::JoinOnly`](crate::voting::Bootstrap::JoinOnly). That node then waits for silent
             /// seeds only for a time, whatever its bootstrap condition. Default `false`.
             pub has_founder: bool,
+            /// How many voters the cluster is meant to have. Failed voters keep their seats down to this
+            /// number, so any majority of those hosts has quorum. The lowest value among the voters applies.
+            /// Default 0, for the number in the node's [`Bootstrap`](crate::voting::Bootstrap), or else three.
+            pub intended_voters: u32,
             /// Which side of a partition stays up. Use the same value on all nodes. Default
             /// [`SplitBrain::Off`].
             pub split_brain: SplitBrain,
@@ -184,6 +188,7 @@ impl Config {
             quorum: QuorumRule::Majority,
             quorum_tie: QuorumTie::None,
             has_founder: false,
+            intended_voters: 0,
             split_brain: SplitBrain::Off,
             stable_after: ms(20_000),
             cut_window: ms(6000),

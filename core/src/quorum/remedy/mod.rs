@@ -267,6 +267,11 @@ pub fn of_wait(wait: &NoQuorum, known: &Circumstances<'_>) -> String {
             "Start those hosts, or correct their names or DNS records. If they are gone for good, {}",
             do_without_seeds(known)
         )),
+        NoQuorum::Bootstrap { needed: 2, .. } => unless_mismatched(format!(
+            "{}. If this node is meant to be the only one, {}",
+            find(known),
+            either("set cluster.expect = 1", "use Bootstrap::Expect(1)")
+        )),
         NoQuorum::Seeds(_) | NoQuorum::Bootstrap { .. } | NoQuorum::JoinOnly => {
             unless_mismatched(find(known))
         }

@@ -16,7 +16,7 @@ pub(super) enum Listing {
     Left(Instant),
     /// An operator removed it while it still counted.
     Removed(Instant),
-    /// It has failed or was reaped, or it is removed and has stopped counting.
+    /// It has failed or was reaped, or it has left or is removed, and has stopped counting.
     Gone,
     Unknown,
 }

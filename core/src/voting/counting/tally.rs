@@ -14,6 +14,7 @@ use std::time::Duration;
 use super::presence::{self, Facts, Listing, Presence};
 use crate::model::config::Config;
 use crate::model::member::State;
+use crate::model::sizes::SEATS_MIN;
 use crate::model::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::voters::{Seats, Voter, VoterSet};
@@ -29,6 +30,8 @@ pub(in crate::voting) struct Tally {
     /// out. A removal that arrives by gossip does not set this flag, so by itself it only makes its
     /// voter count as missing, after the grace period.
     overridden: bool,
+    /// The set is so small that a voter which stops keeps its seat.
+    is_at_floor: bool,
     /// When the node adopted the set.
     since: Instant,
     /// When the node first heard that a reachable voter of the set was removed.
@@ -43,6 +46,8 @@ impl Tally {
         let mut voters = set.iter().flat_map(|set| &set.voters);
         let mut tally = Self {
             overridden: self.overridden && voters.any(|voter| fleet.is_removed(voter)),
+            is_at_floor: set
+                .is_some_and(|it| it.voters.len() == SEATS_MIN && !fleet.counts_missing(it)),
             since: fleet.now,
             ..Self::default()
         };
@@ -116,7 +121,10 @@ impl Tally {
         match fleet.roster.member(voter.id()) {
             Some(member) if member.is_healthy() || voter.id() == fleet.me() => Listing::Healthy,
             Some(member) if member.is_failed() => Listing::Gone,
-            Some(member) if member.standing.state == State::Left => Listing::Left(member.since),
+            Some(member) if member.standing.state == State::Left => match self.does_without(seat) {
+                true => Listing::Gone,
+                false => Listing::Left(member.since),
+            },
             Some(member) => Listing::Suspect(member.since),
             // A removal must not make a missing voter count again. All removals from one set share a
             // grace period.
@@ -126,6 +134,14 @@ impl Tally {
             None if fleet.is_reaped(voter.id()) || fleet.is_removed(voter) => Listing::Gone,
             None => Listing::Unknown,
         }
+    }
+
+    /// Whether a voter that has left keeps its seat without a vote, and so exits at once. It must not stand in
+    /// for another that crashes next.
+    fn does_without(&self, seat: usize) -> bool {
+        let mut others = self.healthy;
+        others.set(seat, false);
+        self.is_at_floor && (others.len() == SEATS_MIN - 1 || !self.reachable.contains(seat))
     }
 
     /// Whether the member list or the voter set may still be on its way to this node. If so, the tally

@@ -80,6 +80,14 @@ impl Bootstrap {
         self.seeds().len() + self.hosts().len()
     }
 
+    /// How many voters the cluster is meant to have, or zero if the condition does not say.
+    pub(crate) fn size(&self) -> u32 {
+        match self {
+            Self::Expect(nodes) => *nodes,
+            _ => u32::try_from(self.listed()).unwrap_or(u32::MAX),
+        }
+    }
+
     /// How many seeds or nodes must meet.
     pub(crate) fn needed(&self) -> usize {
         match self {

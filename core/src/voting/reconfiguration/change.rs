@@ -29,9 +29,9 @@ pub(in crate::voting) struct Change<'a> {
     pub(in crate::voting) bootstrap: &'a Bootstrap,
     pub(in crate::voting) disks: &'a Disks,
     pub(in crate::voting) removals: &'a Removals,
-    /// The node is about to join another cluster.
+    /// The node leaves for good, or is about to join another cluster.
     pub(in crate::voting) resigning: bool,
-    /// The other members that are about to do so.
+    /// The other members that are about to join another cluster.
     pub(in crate::voting) movers: &'a BTreeMap<NodeId, Instant>,
     /// The node may propose a first set.
     pub(in crate::voting) may_found: bool,

@@ -2,6 +2,7 @@
 
 pub(super) mod change;
 mod choices;
+mod floor;
 pub(super) mod hand_over;
 pub(super) mod leaving;
 pub(super) mod removals;

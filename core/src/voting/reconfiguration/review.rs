@@ -24,7 +24,7 @@ pub(in crate::voting) struct Facts {
 
     /// An operator asked this node for a change.
     pub(in crate::voting) is_commanded: bool,
-    /// The node is about to join another cluster, or only it knows that elections need a new set.
+    /// The node will not return to its seat, or only it knows that elections need a new set.
     pub(in crate::voting) has_own_need: bool,
     /// The vote is on a first set.
     pub(in crate::voting) is_first_vote: bool,

@@ -13,7 +13,8 @@
 //!   always has members without a seat, and if they took seats during a partition, the voters would gather
 //!   on one side.
 //!
-//! The price is that an unseated voter that returns cannot restore a lost quorum.
+//! The price is that an unseated voter that returns cannot restore a lost quorum. A cluster of known size
+//! therefore has a higher [floor](super::floor).
 //!
 //! With 12 or more voters, the vote waits for further joins, as long as that costs at most a quarter of
 //! the margin. It starts at once after a wave of failures, as when 30 of 100 members fail and 20 are
@@ -23,7 +24,7 @@
 //! nobody. Yielding is also off with `autoclean = "never"`, and under `keep-oldest` and `down-all`,
 //! which count missing voters.
 
-use crate::model::config::{QuorumRule, SplitBrain};
+use crate::model::config::QuorumRule;
 use crate::model::member::Member;
 use crate::model::name::NodeId;
 use crate::model::sizes::SEATS_MIN;
@@ -33,11 +34,8 @@ use crate::voting::voters::{VOTERS_MAX, Voter, VoterSet};
 
 /// Whether failed voters can lose their seats before they are reaped.
 pub(in crate::voting) fn applies(fleet: Fleet<'_>, set: &VoterSet) -> bool {
-    let policy = fleet.config.split_brain;
-    let counts_missing =
-        set.keep_oldest || matches!(policy, SplitBrain::KeepOldest | SplitBrain::DownAll);
     let trusts_roster = fleet.slowdown == 1 && !fleet.restarting && !fleet.is_catching_up();
-    fleet.config.autoclean.is_some() && !counts_missing && trusts_roster
+    fleet.config.autoclean.is_some() && !fleet.counts_missing(set) && trusts_roster
 }
 
 /// Those of the `staying` voters of `set` that lose their seats. `working` has the running members that

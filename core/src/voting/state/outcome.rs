@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::VotingState;
 use crate::members::Roster;
 use crate::model::config::Config;
+use crate::model::member::State;
 use crate::model::name::NodeId;
 use crate::voting::counting::confirm::Inquiry;
 use crate::voting::counting::decision::{self, Decision, Facts};
@@ -13,7 +14,7 @@ use crate::voting::paxos::record::{Basis, Origin};
 use crate::voting::reconfiguration::renewal::Renewal;
 use crate::voting::reconfiguration::seats;
 use crate::voting::status::{NoQuorum, QuorumStatus};
-use crate::voting::voters::{Seats, VOTERS_MAX, Version, VoterSet};
+use crate::voting::voters::{Seats, VOTERS_MAX, Version, Voter, VoterSet};
 
 /// The quorum state of this node's side.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -114,7 +115,14 @@ impl VotingState {
             let may_sit = seats::may_sit(roster, self.record.set().map(|set| &**set));
             let mut members = self.voter_ids().chain(roster.present_ids());
             let has_heir = roster.present() <= 1 || members.any(|id| is_heir(id) && may_sit(id));
-            status.assess(config, me, has_heir);
+            let has_stopped = |id| {
+                roster
+                    .member(id)
+                    .is_some_and(|it| it.standing.state == State::Left)
+            };
+            let is_gone = |voter: &Voter| has_stopped(voter.id()) || roster.is_reaped(voter.id());
+            let gone = self.record.set().map_or_default(|set| set.seats(is_gone));
+            status.assess(config, me, has_heir, gone);
         }
         status.awaited = match self.record.basis() {
             _ if self.outcome.majority => None,

@@ -420,7 +420,7 @@ fn force_leave_lets_a_restarted_node_answer_without_the_members_that_it_remember
 
 #[test]
 fn voters_that_lose_their_disks_after_a_leave_recover_as_if_the_leaver_were_voted_out() {
-    for (size, lost) in [(3, 1), (5, 2), (7, 3), (11, 5), (12, 4)] {
+    for (size, lost) in [(4, 1), (5, 2), (7, 3), (11, 5), (12, 4)] {
         let mut world = settled(8, size, Config::lan());
         world.shut_down(size - 1);
         world.run_for(s(10));
@@ -436,6 +436,24 @@ fn voters_that_lose_their_disks_after_a_leave_recover_as_if_the_leaver_were_vote
         world.run_for(s(40));
         assert_eq!(with_quorum(&world), group(0, size - 1), "{lost} of {size}");
     }
+}
+
+/// The stopped voter keeps its seat, and one that has lost its votes counts only if all voters answer.
+#[test]
+fn one_of_three_that_loses_its_disk_during_a_reboot_has_quorum_after_the_reboot() {
+    let mut world = settled(8, 3, Config::lan());
+    world.shut_down(2);
+    world.run_for(s(10));
+    world.kill(1);
+    world.forget(1, ClusterId(101));
+    world.nodes[1].bootstrap = Bootstrap::JoinOnly;
+    world.start(1);
+    world.begin_join(1, 0);
+    world.run_for(s(40));
+    assert_eq!(with_quorum(&world), [0; 0]);
+    world.start(2);
+    world.run_for(s(10));
+    assert_eq!(with_quorum(&world), group(0, 3));
 }
 
 #[test]

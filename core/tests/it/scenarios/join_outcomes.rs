@@ -41,6 +41,24 @@ fn a_join_into_another_cluster_moves_one_node_and_replaces_its_keys() {
     assert!(fleet.is_cluster(&[0, 1]) && fleet.is_cluster(&group(2, 6)));
 }
 
+/// The close of all connections after a removal is reported for each of them, and for each stream.
+#[test]
+fn a_join_outlasts_any_number_of_reports_that_its_connection_was_severed() {
+    let mut fleet = Fleet::new(1, Config::lan());
+    for cluster in [fleet.form(3), fleet.form(3)] {
+        fleet.store_key(cluster[0]);
+    }
+    let world = &mut fleet.world;
+    let first = world.nodes[2].signals.len();
+    let target = Target::Node(world.nodes[3].contact());
+    world.tell(2, |engine, now| {
+        engine.join(now, target.clone()).expect("it is idle");
+        (0..3).for_each(|_| engine.handle_severed(now, &target));
+    });
+    world.run_for(s(15));
+    assert_eq!(transcript(world, 2, first), MOVED);
+}
+
 #[test]
 fn a_join_that_heals_a_partition_merges_the_keys() {
     let config = Config {

@@ -187,29 +187,74 @@ fn a_crash_among_three_or_five_voters_takes_no_vote() {
     }
 }
 
+/// Crashes and restarts random hosts, and checks that any majority of them has quorum.
+#[track_caller]
+fn assert_majorities_have_quorum(mut world: World, seed: u64) {
+    let size = world.nodes.len();
+    let mut rng = seeded::rng(seed);
+    for step in 0..10 {
+        let node = rng.usize(..size);
+        if world.nodes[node].is_running() {
+            world.crash(node);
+        } else {
+            world.start(node);
+        }
+        world.run_for(s(25));
+        if world.running().len() * 2 > size {
+            let running = world.running();
+            assert_eq!(with_quorum(&world), running, "seed {seed}, step {step}");
+        }
+    }
+}
+
 #[test]
 fn three_or_four_hosts_that_crash_and_return_have_quorum_whenever_most_of_them_run() {
     for seed in 0..40 {
-        let size = 3 + seed as usize % 2;
-        let mut rng = seeded::rng(seed);
-        let mut world = cluster(seed, size);
-        for step in 0..10 {
-            let node = rng.usize(..size);
-            if world.nodes[node].is_running() {
-                world.crash(node);
-            } else {
-                world.start(node);
-            }
-            world.run_for(s(25));
-            if world.running().len() * 2 > size {
-                assert_eq!(
-                    with_quorum(&world),
-                    world.running(),
-                    "seed {seed}, step {step}"
-                );
-            }
-        }
+        assert_majorities_have_quorum(cluster(seed, 3 + seed as usize % 2), seed);
     }
+}
+
+fn of_known_size(seed: u64, size: usize, intended_voters: u32) -> World {
+    let config = Config {
+        intended_voters,
+        autoclean: Some(s(40)),
+        ..Config::lan()
+    };
+    settled(seed, size, config)
+}
+
+#[test]
+fn three_of_five_hosts_have_quorum_after_outages_in_any_order() {
+    for seed in 0..20 {
+        assert_majorities_have_quorum(of_known_size(seed, 5, 5), seed);
+    }
+}
+
+#[test]
+fn a_fleet_above_its_intended_size_outlasts_hosts_that_vanish_down_to_a_majority_of_that_size() {
+    let mut world = of_known_size(1, 10, 5);
+    for host in 0..7 {
+        world.crash(host);
+        world.run_for(s(15));
+        assert_eq!(with_quorum(&world), world.running());
+    }
+    assert_eq!(voters(&world), group(5, 10));
+}
+
+#[test]
+fn successors_take_the_seats_of_a_cluster_of_known_size() {
+    assert_survives(2, 1, s(10), |seed| of_known_size(seed, 5, 5));
+}
+
+#[test]
+fn a_lower_intended_size_frees_the_seats_of_failed_voters() {
+    let mut world = of_known_size(1, 5, 5);
+    (0..2).for_each(|host| world.crash(host));
+    world.run_for(s(20));
+    assert_eq!(voters(&world).len(), 5);
+    world.tell(4, |engine, _| engine.set_intended_voters(3));
+    world.run_for(s(15));
+    assert_eq!(voters(&world), group(2, 5));
 }
 
 #[test]

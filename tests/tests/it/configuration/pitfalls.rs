@@ -6,31 +6,8 @@ use std::path::{Path, PathBuf};
 
 use convoke_tests::{Fleet, Host, Node};
 
-use super::import::{converted, import};
+use super::import::import;
 use super::{config, write};
-
-#[test]
-fn an_import_with_dynamic_discovery_advises_expect_and_does_not_set_it() {
-    let emqx = |rest| format!("node.name = \"a@192.0.2.1\"\ncluster.discovery_strategy = {rest}");
-    for (file, is_advised) in [
-        (emqx("dns\ncluster.dns.name = pods"), true),
-        (emqx("etcd\ncluster.etcd.server = \"http://e:2379\""), true),
-        (emqx("k8s"), true),
-        (emqx("mcast"), true),
-        (r#"{"node_name": "a", "discover": "shop"}"#.into(), true),
-        (emqx("mcast\nnode.role = replicant"), false),
-        (
-            emqx("static\ncluster.static.seeds = [\"a@192.0.2.2\"]"),
-            false,
-        ),
-        (emqx("manual"), false),
-    ] {
-        let imported = import(&file);
-        assert_eq!(converted(&imported)["cluster"].get("expect"), None);
-        let has_note = imported.stderr.contains("cluster.expect: is not set");
-        assert_eq!(has_note, is_advised, "{imported:?}");
-    }
-}
 
 #[test]
 fn address_records_with_a_host_name_get_a_note_and_a_warning() {

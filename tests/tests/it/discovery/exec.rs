@@ -20,6 +20,17 @@ fn wait_for_status(node: &Node, text: &str) -> String {
 }
 
 #[test]
+fn an_empty_answer_forms_a_cluster_only_with_the_setting_that_the_node_names() {
+    let mut node = launch(&Fleet::new(), 1, "true").start();
+    node.wait_for_log(&["discovery found no seeds"]);
+    let health = node.convoke(&["health", "--wait", "1s"]);
+    health.expect_complaint(&["met 1, need 2", "set cluster.expect = 1"]);
+    node.terminate();
+    node.restart_as(|launch| launch.env("CONVOKE_CLUSTER_EXPECT", "1"));
+    node.convoke(&["health", "--wait", "30s"]).expect_code(0);
+}
+
+#[test]
 fn nodes_form_a_cluster_from_printed_addresses() {
     let fleet = Fleet::new();
     let command = format!("echo {} {}", fleet.address(9), fleet.address(1));

@@ -169,7 +169,7 @@ fn hosts_of_a_network_name_their_firewall_and_meet_with_the_manuals_rule() {
     for node in &nodes {
         node.wait_for_status_line(&[HINT]);
         node.wait_for_log(&["WARN", HINT]);
-        eventually("it is as ready as any single node", || node.ready());
+        node.wait_for_status_line(&["met 1, need 2"]);
     }
 
     // One host with the rule is enough, and the other then needs no replies.

@@ -122,7 +122,10 @@ fn a_fleet_that_restarts_as_a_whole_does_not_wait_for_reaped_members() {
         for node in &nodes {
             node.wait_for_state(&victim.name, "unknown");
         }
-        Node::wait_until_voters(&nodes);
+        // The third voter keeps its seat.
+        if nodes.len() > 2 {
+            Node::wait_until_voters(&nodes);
+        }
     }
     for node in &mut nodes {
         assert_eq!(node.terminate().0, Some(0));

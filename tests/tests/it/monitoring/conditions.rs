@@ -59,10 +59,9 @@ fn a_member_is_missed_after_autoclean_until_it_returns_or_the_operator_gives_it_
     };
     let wait_until_reaped = || {
         for node in [&*configured, &*unconfigured] {
-            eventually("two members are listed, and vote", || {
+            eventually("two members are listed", || {
                 let status = node.status()?;
-                let is_pair = status.members.len() == 2 && status.cluster.voting.voters == 2;
-                is_pair.ok_or(format!("{status:?}"))
+                (status.members.len() == 2).ok_or(format!("{status:?}"))
             });
         }
     };
@@ -132,13 +131,24 @@ fn a_scale_down_in_the_file_ends_the_shortfall_without_a_reload() {
     publish(2);
     wait_for_warnings(&nodes[1], SIZE, &[]);
     nodes[2].terminate();
-    Node::wait_until_voters(&nodes[..2]);
+    wait_until_pair(&nodes);
     wait_for_warnings(&nodes[1], SIZE, &[]);
 }
 
-/// Restarts one of the first two nodes, while the others are gone.
+/// Waits until the first two nodes have quorum without the third, which keeps its seat.
+fn wait_until_pair(nodes: &[Node]) {
+    for node in &nodes[..2] {
+        eventually("two of three voters run", || {
+            let cluster = node.status()?.cluster;
+            let is_pair = cluster.quorum && cluster.voting.unreachable == [nodes[2].name.clone()];
+            is_pair.ok_or(format!("{cluster:?}"))
+        });
+    }
+}
+
+/// Restarts one of the first two nodes, while the third is gone. The stop takes the third's seat.
 fn restart_in_pair(nodes: &mut [Node], index: usize) {
-    Node::wait_until_voters(&nodes[..2]);
+    wait_until_pair(nodes);
     nodes[index].terminate();
     nodes[index].restart();
     Node::wait_until_voters(&nodes[..2]);
@@ -155,7 +165,10 @@ fn a_cluster_that_has_outgrown_its_stated_size_misses_a_member_also_after_a_rest
     Node::form_cluster(&nodes);
     Node::wait_until_voters(&nodes);
     nodes[2].kill();
-    Node::wait_until_voters(&nodes[..2]);
+    eventually("it is reaped", || {
+        let members = nodes[0].status()?.members;
+        (members.len() == 2).ok_or(format!("{members:?}"))
+    });
     wait_for_warnings(&nodes[0], SIZE, &["no_margin"]);
     restart_in_pair(&mut nodes, 0);
     wait_for_warnings(&nodes[0], SIZE, &["no_margin"]);

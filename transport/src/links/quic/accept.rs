@@ -141,10 +141,6 @@ async fn report(shared: &Shared, link: &Arc<Link>, ended: &ConnectionError) {
     if link.is_severed(ended) {
         // This input must follow any answer that has arrived, and any other report of this close.
         link.finish_streams().await;
-        let severed = Input::Severed {
-            link: Arc::downgrade(link),
-            cause: link.failure(ended).to_string(),
-        };
-        shared.submit(severed).await;
+        shared.submit(Input::Severed(Arc::downgrade(link))).await;
     }
 }

@@ -299,7 +299,10 @@ impl Link {
     }
 
     pub(crate) fn failure(&self, error: &ConnectionError) -> Failure {
-        errors::failure(self.contact.address, error)
+        Failure {
+            is_severed: self.is_severed(error),
+            ..errors::failure(self.contact.address, error)
+        }
     }
 
     fn receive_stream(self: Arc<Self>, shared: &Arc<Shared>, mut stream: RecvStream) {

@@ -69,6 +69,8 @@ pub(crate) enum Command {
     SetAutoclean(Option<Duration>, Reply<()>),
     /// Change whether one node is named to form the cluster.
     SetHasFounder(bool, Reply<()>),
+    /// Change how many voters the cluster is meant to have.
+    SetIntendedVoters(u32, Reply<()>),
     /// Replace the bootstrap condition.
     SetBootstrap(Bootstrap, Reply<()>),
     /// Report the progress of discovery, which a new node waits for.

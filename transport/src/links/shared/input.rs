@@ -39,7 +39,7 @@ pub(crate) enum Input {
     /// A packet could not be sent, or a connection was refused or reset after its handshake.
     Unreachable { target: Target, failure: Failure },
     /// A connection was closed because one of its two nodes considers the other gone or failed.
-    Severed { link: Weak<Link>, cause: String },
+    Severed(Weak<Link>),
     /// A port check found the port closed.
     PortClosed(Contact),
     /// A member's TCP connection was closed, and a new one was refused.

@@ -7,7 +7,7 @@ use convoke::{Key, Node, NotServing};
 use tokio::time::{Instant, sleep};
 
 use super::clients::{Client, values_of};
-use super::findings::{Fault, Finding, Promise};
+use super::findings::{Finding, Promise};
 use super::fleet::Fleet;
 use super::repair::{Failed, RECOVERY};
 use crate::common::{ms, secs};
@@ -134,14 +134,8 @@ impl Fleet {
                 if has_moved && backups.any(|value| ledger.may_follow(key, value, write)) {
                     continue;
                 }
-                let has_lost_conflict = write.cluster.is_none() && has_moved;
-                let finding = if has_lost_conflict {
-                    Fault::DrawnNodeSavesNoBackup.into()
-                } else {
-                    Promise::Writes.into()
-                };
                 findings.push((
-                    finding,
+                    Promise::Writes.into(),
                     format!("{key} is {found:?} in {cluster:?}, and has lost {write:?}"),
                 ));
             }

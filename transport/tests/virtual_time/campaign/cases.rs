@@ -1,6 +1,6 @@
 //! Histories that have failed, mostly as the campaign printed them.
 
-use super::findings::{Exception, Fault, Finding};
+use super::findings::Exception;
 use super::history::Discovery::*;
 use super::history::Rule::*;
 use super::history::Step::*;
@@ -23,22 +23,6 @@ const THREE: Setup = Setup {
     has_writers: false,
     has_candidates: false,
 };
-
-/// Once the fault is fixed, delete it from [`Fault`], and let its case keep every promise.
-#[track_caller]
-fn shows(fault: Fault, history: &History) {
-    let report = play(history);
-    let faults = report
-        .findings
-        .keys()
-        .filter(|it| !matches!(it, Finding::Excepted(_)));
-    assert_eq!(
-        faults.collect::<Vec<_>>(),
-        [&fault.into()],
-        "{}",
-        report.output
-    );
-}
 
 #[test]
 fn a_readmitted_member_and_its_peer_find_each_other_after_both_have_moved() {
@@ -122,7 +106,7 @@ fn a_write_that_was_acknowledged_survives_the_disk_of_its_host() {
 }
 
 #[test]
-fn a_restarted_node_gives_an_old_value() {
+fn a_restarted_node_gives_no_old_value() {
     let history = History {
         seed: 1,
         setup: Setup {
@@ -131,11 +115,11 @@ fn a_restarted_node_gives_an_old_value() {
         },
         steps: vec![Repair, Wait(30_000), Stop(on([2])), Wait(60_000)],
     };
-    shows(Fault::OldValueAfterStart, &history);
+    keeps_every_promise(history);
 }
 
 #[test]
-fn a_removed_node_gives_its_old_values() {
+fn a_removed_node_gives_no_old_value() {
     let history = History {
         seed: 1,
         setup: Setup {
@@ -144,11 +128,11 @@ fn a_removed_node_gives_its_old_values() {
         },
         steps: vec![Repair, Wait(30_000), Remove(on([2]), 0), Wait(60_000)],
     };
-    shows(Fault::OldValueAfterRemoval, &history);
+    keeps_every_promise(history);
 }
 
 #[test]
-fn the_removal_of_a_seed_that_has_just_been_replaced_is_undone() {
+fn the_removal_of_a_seed_that_has_just_been_replaced_lasts() {
     let history = History {
         seed: 1,
         setup: Setup {
@@ -166,11 +150,11 @@ fn the_removal_of_a_seed_that_has_just_been_replaced_is_undone() {
             Wait(5000),
         ],
     };
-    shows(Fault::RemovalOfNewNodeIsUndone, &history);
+    keeps_every_promise(history);
 }
 
 #[test]
-fn a_rebooted_host_does_not_restore_quorum() {
+fn a_rebooted_host_restores_quorum() {
     let history = History {
         seed: 5279,
         setup: THREE,
@@ -183,11 +167,11 @@ fn a_rebooted_host_does_not_restore_quorum() {
             Wait(31_000),
         ],
     };
-    shows(Fault::RebootCostsSeat, &history);
+    keeps_every_promise(history);
 }
 
 #[test]
-fn three_of_five_hosts_have_no_quorum_after_two_outages() {
+fn three_of_five_hosts_have_quorum_after_two_outages() {
     let history = History {
         seed: 1,
         setup: Setup {
@@ -204,11 +188,11 @@ fn three_of_five_hosts_have_no_quorum_after_two_outages() {
             Wait(31_000),
         ],
     };
-    shows(Fault::OutageCostsSeat, &history);
+    keeps_every_promise(history);
 }
 
 #[test]
-fn a_single_node_that_is_drawn_into_a_cluster_loses_a_value_without_a_backup() {
+fn a_single_node_that_is_drawn_into_a_cluster_saves_its_values() {
     let writes = |n| [Write(on([n])), Wait(10)].repeat(8);
     let alone = vec![
         Cut(on([2])),
@@ -221,11 +205,12 @@ fn a_single_node_that_is_drawn_into_a_cluster_loses_a_value_without_a_backup() {
         seed: 1,
         setup: Setup {
             discovery: Dynamic,
+            expect: Some(1),
             ..THREE
         },
         steps: [vec![Repair], writes(0), alone, writes(2)].concat(),
     };
-    shows(Fault::DrawnNodeSavesNoBackup, &history);
+    keeps_every_promise(history);
 }
 
 #[test]

@@ -14,7 +14,7 @@ use fastrand::Rng;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::facts::{Facts, Grantor, Shared};
-use super::findings::{Fault, Promise};
+use super::findings::Promise;
 use super::history::{Rule, Step, on};
 use super::ledger::{Outcome, Value};
 use super::subscriber;
@@ -242,7 +242,6 @@ impl Client {
             return;
         };
         let old = value_of(&entry);
-        let is_ready = node.lifecycle().phase == Phase::Ready;
         let cluster = node.view().identity();
         let is_early = began.elapsed() < OLD_VALUES_AFTER;
         let after = self.read_others().await;
@@ -261,11 +260,7 @@ impl Client {
         let needs_others = facts.setup.rule == Rule::Majority && cluster.is_some();
         if needs_others && is_early && have_all_replaced(before) && have_all_replaced(after) {
             let details = format!("{} reads #{old} of {key} after its start", self.machine);
-            if is_ready {
-                facts.find(Promise::Reads, details);
-            } else {
-                facts.find(Fault::OldValueAfterStart, details);
-            }
+            facts.find(Promise::Reads, details);
         }
     }
 
@@ -317,7 +312,7 @@ impl Client {
         let key = self.rng.choice(SHARED_KEYS).unwrap();
         if is_removed() && matches!(node.kv().get(key).await, Ok(Some(_))) && is_removed() {
             let details = format!("{} reads {key}", self.machine);
-            self.facts.lock().find(Fault::OldValueAfterRemoval, details);
+            self.facts.lock().find(Promise::Reads, details);
         }
     }
 

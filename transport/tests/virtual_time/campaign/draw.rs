@@ -111,7 +111,7 @@ fn setup(rng: &mut Rng) -> Setup {
     let is_expected = match discovery {
         Discovery::Manual => false,
         Discovery::Static(_) => voters == 1 || chance(rng, 25),
-        Discovery::Dynamic => chance(rng, 80),
+        Discovery::Dynamic => chance(rng, 80) || voters == 1,
     };
     let expected = if chance(rng, 85) { voters } else { some };
     let rule = match rng.u8(..16) {

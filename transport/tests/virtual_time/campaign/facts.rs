@@ -78,8 +78,6 @@ pub(super) enum Grantor {
 pub(super) struct Removal {
     pub(super) by: usize,
     pub(super) cluster: Identity,
-    /// For how long the removed node had been in that cluster.
-    pub(super) age: Duration,
 }
 
 #[derive(Clone, Default)]

@@ -1,11 +1,10 @@
-//! What a history can find: a broken promise, a known fault, or a named exception.
+//! What a history can find: a broken promise, or a named exception.
 
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Finding {
     Broken(Promise),
-    Known(Fault),
     Excepted(Exception),
 }
 
@@ -36,24 +35,6 @@ pub(super) enum Promise {
     Runs,
 }
 
-/// A broken promise whose fix is outstanding. It is recognized by its cause, and the history goes on. Each has a
-/// case in `cases.rs` that fails once the fault is gone.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) enum Fault {
-    /// A node that is not ready yet gives a value from before its stop.
-    OldValueAfterStart,
-    /// A node that knows of its removal gives its old values.
-    OldValueAfterRemoval,
-    /// A node that has just entered the cluster takes its removal for that of a predecessor.
-    RemovalOfNewNodeIsUndone,
-    /// One of three voters loses its seat by a graceful stop, so its return does not restore quorum.
-    RebootCostsSeat,
-    /// Failed voters lose their seats although the size is known, so their return does not restore quorum.
-    OutageCostsSeat,
-    /// A single node that is drawn into a cluster loses a conflict without a backup.
-    DrawnNodeSavesNoBackup,
-}
-
 /// A promise that no node can keep. `core/docs/meetings.md` has a line for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Exception {
@@ -81,7 +62,6 @@ impl Finding {
     pub(super) fn name(self) -> String {
         match self {
             Self::Broken(promise) => format!("{promise:?}"),
-            Self::Known(fault) => format!("{fault:?}"),
             Self::Excepted(exception) => format!("{exception:?}"),
         }
     }
@@ -94,12 +74,6 @@ impl Finding {
 impl From<Promise> for Finding {
     fn from(promise: Promise) -> Self {
         Self::Broken(promise)
-    }
-}
-
-impl From<Fault> for Finding {
-    fn from(fault: Fault) -> Self {
-        Self::Known(fault)
     }
 }
 

@@ -169,6 +169,7 @@ impl Fleet {
         options.discovery = self.setup.discovery != Discovery::Manual;
         options.bootstrap = self.bootstrap(n);
         options.engine.has_founder = self.setup.has_founder && !self.is_closed;
+        options.engine.intended_voters = self.intended_voters();
         options.engine.autoclean = Some(secs(self.setup.autoclean_s));
         options.engine.quorum = match self.setup.rule {
             Rule::Majority => QuorumRule::Majority,
@@ -187,7 +188,16 @@ impl Fleet {
             (Some(nodes), _) => Bootstrap::Expect(nodes),
             (None, Discovery::Static(_)) => seeds::bootstrap(&self.targets()),
             (None, _) if self.setup.has_founder => Bootstrap::Founder,
-            (None, _) => Bootstrap::Alone,
+            (None, Discovery::Manual) => Bootstrap::Alone,
+            (None, Discovery::Dynamic) => Bootstrap::Expect(2),
+        }
+    }
+
+    fn intended_voters(&self) -> u32 {
+        match (self.setup.expect, self.setup.discovery) {
+            (Some(nodes), _) => nodes,
+            (None, Discovery::Static(_)) => self.targets().len() as u32,
+            (None, _) => 0,
         }
     }
 
@@ -246,8 +256,11 @@ impl Fleet {
                 list.replace(self.targets(), self.counts_seeds(n));
                 if let Some(node) = self.node(n) {
                     let bootstrap = self.bootstrap(n);
-                    self.host(n)
-                        .spawn(async move { node.set_bootstrap(bootstrap).await });
+                    let voters = self.intended_voters();
+                    self.host(n).spawn(async move {
+                        node.set_bootstrap(bootstrap).await;
+                        node.set_intended_voters(voters).await;
+                    });
                 }
             }
         }

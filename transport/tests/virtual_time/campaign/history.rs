@@ -152,7 +152,7 @@ impl Setup {
     pub(super) fn awaits_silent_seeds(&self) -> bool {
         let needs_others = match self.expect {
             Some(expected) => expected > 1,
-            None => matches!(self.discovery, Discovery::Static(2..)),
+            None => matches!(self.discovery, Discovery::Static(2..) | Discovery::Dynamic),
         };
         needs_others && !self.has_founder && self.rule != Rule::Always
     }

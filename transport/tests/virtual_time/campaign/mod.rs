@@ -57,7 +57,7 @@ fn setting(name: &str) -> Option<u64> {
     env::var(name).ok().map(parse)
 }
 
-/// Whether a finding fails a test. `CAMPAIGN_FIND` adds a known fault or an exception, to get a short example of it.
+/// Whether a finding fails a test. `CAMPAIGN_FIND` adds an exception, to get a short example of it.
 fn is_failure(finding: Finding) -> bool {
     finding.is_broken() || env::var("CAMPAIGN_FIND").is_ok_and(|it| it == finding.name())
 }

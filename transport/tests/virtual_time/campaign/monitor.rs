@@ -8,7 +8,7 @@ use convoke::{Health, NoQuorum, Node, Phase, Uncertainty};
 use tokio::time::{Instant, sleep};
 
 use super::facts::{Facts, Shared};
-use super::findings::{Exception, Fault, Promise};
+use super::findings::{Exception, Promise};
 use super::history::Step::*;
 use super::history::{Machines, Rule, on};
 use crate::common::{ms, secs};
@@ -18,8 +18,6 @@ const INTERVAL: Duration = ms(100);
 const QUORUM_BOUND: Duration = secs(24);
 /// How long after the last step a majority must be ready.
 const READY_WITHIN: Duration = secs(30);
-/// For how long a node that has entered a cluster can mistake a removal: two timers of 3 s.
-const NEW_FOR: Duration = secs(6);
 
 /// Returns when a promise is broken.
 pub(super) async fn run(facts: Shared) {
@@ -156,15 +154,8 @@ fn check_removals(facts: &mut Facts) {
         let is_back = view.running().any(|it| *it == facts.machines[n].name);
         if is_back && view.identity() == Some(removal.cluster) {
             facts.machines[n].removal = None;
-            let details = format!(
-                "{n} is back, after {} removed it {:?} into its membership",
-                removal.by, removal.age
-            );
-            if removal.age < NEW_FOR {
-                facts.find(Fault::RemovalOfNewNodeIsUndone, details);
-            } else {
-                facts.find(Promise::Removals, details);
-            }
+            let details = format!("{n} is back, after {} removed it", removal.by);
+            facts.find(Promise::Removals, details);
         }
     }
 }
@@ -237,15 +228,6 @@ fn check_majority(facts: &mut Facts, nodes: &[(usize, Node)]) {
         "the nodes {majority:?} have no quorum:{}",
         describe_all(nodes)
     );
-    let is_seated = |node: &Node, n: usize| {
-        node.view()
-            .quorum_status()
-            .voters()
-            .any(|it| *it == facts.machines[n].name)
-    };
-    let unseated = on(voters
-        .iter()
-        .filter(|&n| members().any(|(_, node)| !is_seated(node, n))));
     let has_discovery_faults = round
         .touched(|it| {
             matches!(
@@ -262,13 +244,8 @@ fn check_majority(facts: &mut Facts, nodes: &[(usize, Node)]) {
         } else {
             facts.find(Promise::Recovery, details);
         }
-    } else if has_discovery_faults && has_moves {
+    } else if !(has_discovery_faults && has_moves) {
         // Nodes at new addresses need discovery to reach each other.
-    } else if unseated.iter().any(|n| stopped.has(n)) {
-        facts.find(Fault::RebootCostsSeat, details);
-    } else if unseated.len() > 0 {
-        facts.find(Fault::OutageCostsSeat, details);
-    } else {
         facts.find(Promise::Recovery, details);
     }
 }

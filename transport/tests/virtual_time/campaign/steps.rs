@@ -406,7 +406,7 @@ fn known_member(facts: &mut Facts, n: usize, by: usize) -> Option<Removal> {
         None => age > secs(1),
     };
     // A join that still runs may undo the removal.
-    (is_listed && machine.joins == 0).then_some(Removal { by, cluster, age })
+    (is_listed && machine.joins == 0).then_some(Removal { by, cluster })
 }
 
 /// How many steps so far could undo a removal of the machine.

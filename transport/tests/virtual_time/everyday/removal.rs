@@ -73,6 +73,8 @@ async fn a_removed_node_refuses_writes_and_stops_at_once() {
     assert_eq!(node.kv().put("k", "v").await, Err(ServiceError::Removed));
     assert_eq!(node.kv().delete("before").await, Err(ServiceError::Removed));
     assert_eq!(node.send_event("e", "").await, Err(ServiceError::Removed));
+    assert_eq!(node.kv().get("before").await, Err(ServiceError::Removed));
+    assert!(node.kv().stale().get("before").await.unwrap().is_some());
     assert_eq!(within(secs(1), node.drain()).await.writes, 1);
     within(secs(1), cluster[2].stop()).await;
 
@@ -157,7 +159,7 @@ async fn a_new_node_that_is_removed_before_it_has_had_quorum_stays_out() {
         join_all(first[1..].iter().map(Host::kill)).await;
         sleep(secs(15)).await;
         let node = cluster[4].start().await.unwrap();
-        sleep(if has_formed { ms(200) } else { secs(4) }).await;
+        sleep(ms(200)).await;
         cluster[0]
             .node()
             .remove_member_without_quorum(node.name())

@@ -69,7 +69,7 @@ async fn a_fleet_that_restarts_as_a_whole_does_not_wait_for_reaped_members() {
     // Kill the nodes one at a time, so that the others keep quorum and reap each victim.
     for victim in [4, 3, 2] {
         testbed[victim].kill().await;
-        testbed.wait_until_settled(secs(12), 0..victim).await;
+        testbed.wait_until_only(secs(12), 0..victim).await;
     }
     testbed[0].stop().await;
     testbed[1].stop().await;

@@ -269,6 +269,21 @@ impl Testbed {
         })
     }
 
+    /// The same after the others have failed and were reaped. Those keep their seats down to three.
+    #[track_caller]
+    pub(super) fn wait_until_only(
+        &self,
+        limit: Duration,
+        hosts: Hosts,
+    ) -> impl Future<Output = ()> {
+        self.wait(limit, hosts.clone(), move |_, view| {
+            serves(view)
+                && view.stopped().next().is_none()
+                && view.quorum_status().voters().count() == hosts.len().max(3)
+                && self.is_one(hosts.clone(), view)
+        })
+    }
+
     /// Waits until these nodes have settled, and report no partition.
     #[track_caller]
     pub(super) fn wait_until_whole(

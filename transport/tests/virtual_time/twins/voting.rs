@@ -18,7 +18,7 @@ async fn a_partition_that_grows_slower_than_autoclean_leaves_one_quorum() {
     let testbed = Testbed::formed(5, reaping).await;
     for kept in [4, 3, 2] {
         testbed.cut(&[0..kept, kept..5]);
-        testbed.wait_until_settled(secs(16), 0..kept).await;
+        testbed.wait_until_only(secs(16), 0..kept).await;
     }
     let one_side_serves = |n, view: &View| match n {
         0..2 => serves(view),

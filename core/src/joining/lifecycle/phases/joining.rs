@@ -37,6 +37,12 @@ impl Lifecycle {
         self.step_join(cx, |joining, cx| joining.on_unreachable(cx, to, cause));
     }
 
+    pub(crate) fn on_severed(&mut self, cx: &mut Context<'_>, to: &Target) {
+        if let Phase::Joining(joining) = &mut self.phase {
+            joining.on_severed(cx, to);
+        }
+    }
+
     /// Advances an explicit join, and ends it on an error.
     fn step_join(
         &mut self,

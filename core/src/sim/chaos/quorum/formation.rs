@@ -392,8 +392,10 @@ impl Run {
         let nodes = self.trial.world.running();
         let is_settled = |&node: &usize| {
             let engine = self.trial.world.nodes[node].engine();
-            let counts = [engine.size(), engine.quorum_status().voters().count()];
-            self.trial.serves(node) && self.is_certain(node) && counts == [nodes.len(); 2]
+            self.trial.serves(node)
+                && self.is_certain(node)
+                && engine.size() == nodes.len()
+                && super::are_seats_for(engine.quorum_status().voters().count(), nodes.len())
         };
         self.starts.is_empty() && nodes.iter().all(is_settled)
     }

@@ -193,3 +193,8 @@ impl Trial {
         self.report
     }
 }
+
+/// Whether a set of this size is final for so many running members. An absent voter keeps the third seat.
+fn are_seats_for(voters: usize, running: usize) -> bool {
+    voters == running || (running == 2 && voters == crate::model::sizes::SEATS_MIN)
+}

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::overlap::Overlap;
-use super::{Report, Rule, SAMPLE_INTERVAL, Trial};
+use super::{Report, Rule, SAMPLE_INTERVAL, Trial, are_seats_for};
 use crate::context::output::{Event, Signal};
 use crate::engine::Departure;
 use crate::model::config::{QuorumRule, SplitBrain};
@@ -397,7 +397,7 @@ impl Run {
             }
         }
         let size = self.trial.world.running().len();
-        self.gather(|voters| voters == size)?;
+        self.gather(|voters| are_seats_for(voters, size))?;
         for node in 0..self.trial.world.nodes.len() {
             self.trial.world.set_disk(node, Disk::Fast);
         }

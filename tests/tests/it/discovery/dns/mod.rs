@@ -379,7 +379,8 @@ mod answers {
 fn a_name_without_records_is_named_once_and_counts_as_an_answer() {
     let fleet = Fleet::new();
     let mut dns = server(&fleet, &[format!("srv-host={NAME},gone.fleet.test,4370")]);
-    let node = launch(&fleet, 1, dns.address()).start();
+    let alone = launch(&fleet, 1, dns.address()).env("CONVOKE_CLUSTER_EXPECT", "1");
+    let node = alone.start();
     let by_srv = launch(&fleet, 2, dns.address()).env("CONVOKE_CLUSTER_DNS_RECORD_TYPE", "srv");
     by_srv
         .start()

@@ -281,7 +281,7 @@ fn a_loopback_node_warns_only_with_a_remote_server_and_its_advice_works() {
     let flag = format!("`--node-name {name}`");
     unnamed.wait_for_log(&["WARN", "loopback", &flag]);
     unnamed.wait_for_status_line(&[&flag]);
-    eventually("the node is ready", || unnamed.ready());
+    unnamed.wait_for_status_line(&["met 1, need 2"]);
     unnamed.terminate();
 
     let named = start_at_once(vec![launch(4, &name), launch(2, &Network::name(2))]);

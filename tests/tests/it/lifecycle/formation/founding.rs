@@ -74,7 +74,7 @@ fn a_replacement_without_a_quorum_rule_is_not_ready_before_it_has_the_keys() {
 }
 
 #[test]
-fn two_nodes_regain_quorum_when_one_loses_its_disk_just_after_a_third_left() {
+fn two_nodes_name_the_way_to_quorum_when_one_loses_its_disk_after_a_third_has_stopped() {
     let network = Network::new(3);
     let mut nodes = form(&network, |launch| {
         let timeout = Duration::from_secs(100);
@@ -86,6 +86,11 @@ fn two_nodes_regain_quorum_when_one_loses_its_disk_just_after_a_third_left() {
     nodes[1].kill();
     std::fs::remove_dir_all(nodes[1].data_dir()).unwrap();
     nodes[1].restart();
+    let third = Network::name(3);
+    let removal = ["cluster", "force-leave", "--without-quorum", &third];
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
+    nodes[0].wait_for_status_line(&[&format!("`convoke {}`", removal.join(" "))]);
+    nodes[0].convoke(&removal).expect_code(0);
     wait_until_settled(&nodes);
     wait_for_value(&nodes, "v");
 }

@@ -102,9 +102,15 @@ fn an_ipv6_host_does_not_wait_for_its_own_name() {
     Node::wait_until_voters(&Node::start_all((1..=2).map(launch)));
 }
 
+/// Starts a node that waits for node 1 to form the cluster, which that cannot do alone.
+fn start_follower(network: &Network, n: u8) -> Node {
+    let launch = network.launch(n).args(&["--seed", &Network::name(1)]);
+    launch.env("CONVOKE_CLUSTER_FOUNDER", "none").start()
+}
+
 #[test]
 fn a_source_with_partial_answers_must_omit_a_seed_that_does_not_resolve_twelve_times() {
-    let network = Network::new(2);
+    let network = Network::new(3);
     let folder = tempfile::tempdir().unwrap();
     let script = folder.path().join("seeds");
     let log = folder.path().join("passes");
@@ -122,6 +128,7 @@ fn a_source_with_partial_answers_must_omit_a_seed_that_does_not_resolve_twelve_t
         .env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "1h")
         .env("CONVOKE_CLUSTER_EXEC_COMMAND", command)
         .start();
+    let _follower = start_follower(&network, 3);
     node.convoke(&["health", "--wait", "2m"]).expect_code(0);
     let passes = std::fs::read(&log).unwrap().len();
     assert!(passes >= 3 + 12, "ready after {passes} passes");
@@ -129,12 +136,13 @@ fn a_source_with_partial_answers_must_omit_a_seed_that_does_not_resolve_twelve_t
 
 #[test]
 fn a_node_whose_source_fails_names_it_and_starts_once_it_answers() {
-    let network = Network::new(1);
+    let network = Network::new(2);
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("seeds");
     let launch = network.launch(1).env("CONVOKE_CLUSTER_DISCOVERY", "exec");
     let command = format!("cat {}", file.display());
     let node = launch.env("CONVOKE_CLUSTER_EXEC_COMMAND", command).start();
+    let _follower = start_follower(&network, 2);
     node.wait_for_status_line(&["waiting for discovery, which fails", "the output of cat"]);
     let health = node.convoke(&["health"]);
     let advice = "`convoke cluster discovery run`";

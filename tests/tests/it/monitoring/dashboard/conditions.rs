@@ -71,7 +71,7 @@ fn a_dead_host_is_reported_and_can_be_removed_after_it_is_reaped() {
     page.sees("#timeline", "was reaped");
     page.sees(
         "#quorum:has(.icon.suspect)",
-        "Yes 2 of 2 voters reachable Members are missing. No margin",
+        "Yes 2 of 3 voters reachable Members are missing. No margin",
     );
     page.sees(BANNERS, "warning · members_missing, no_margin");
     page.lacks(&format!("{BANNERS} >> nth=1"));

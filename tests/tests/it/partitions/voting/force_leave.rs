@@ -38,7 +38,9 @@ fn recover(fleet: &Fleet, survivors: &[Node]) {
         assert!(run.stdout.contains("Only in that case"), "{}", run.stdout);
         run.expect_code(0);
     }
-    // Two of the remaining three are a quorum, and autoclean removes the third.
+    // Two of the remaining three are a quorum, so the third needs no assertion.
+    wait("quorum is back", survivors, serves);
+    (survivors[0].convoke(&["cluster", "force-leave", &lost[2]])).expect_code(0);
     wait_until_settled(survivors);
     assert!(epoch() > before);
 }

@@ -83,8 +83,8 @@ fn a_voter_stops_just_after_another_returned_with_an_empty_disk() {
     nodes[1].restart();
     eventually("it may stop", || safe_to_stop(&nodes[2]));
     assert_eq!(nodes[2].terminate().0, Some(0));
-    wait("the others vote it out", &nodes[..2], |status| {
-        serves(status) && status.cluster.voting.voters == 2
+    wait("the others do without it", &nodes[..2], |status| {
+        serves(status) && status.cluster.voting.unreachable == [fleet.name(3)]
     });
     expect_no_lapse(&nodes[..1]);
 }
@@ -131,7 +131,7 @@ fn the_healthy_nodes_restart_beside_a_failing_disk() {
 }
 
 #[test]
-fn a_small_cluster_votes_each_node_out_and_in_during_a_rolling_restart() {
+fn three_voters_keep_their_seats_and_quorum_during_a_rolling_restart() {
     let fleet = Fleet::new();
     let launch = |n| with_seeds(fleet.launch(n), &fleet, &[1, 2, 3]);
     let mut nodes = Node::start_all((1..=3).map(launch));
@@ -139,9 +139,9 @@ fn a_small_cluster_votes_each_node_out_and_in_during_a_rolling_restart() {
     for _ in 0..3 {
         eventually("it may stop", || safe_to_stop(&nodes[2]));
         nodes[2].terminate();
-        wait("the others are the voters", &nodes[..2], |status| {
+        wait("it keeps its seat", &nodes[..2], |status| {
             let voting = &status.cluster.voting;
-            serves(status) && (voting.voters, voting.margin) == (2, Some(0))
+            serves(status) && (voting.voters, voting.margin) == (3, Some(0))
         });
         nodes[2].restart();
         wait_until_settled(&nodes);

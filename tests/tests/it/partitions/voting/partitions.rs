@@ -29,7 +29,12 @@ fn a_partition_that_grows_slower_than_autoclean_leaves_one_quorum() {
     let (network, nodes) = start(5, reaping);
     for last in [4, 3, 2] {
         network.cut(&Cut::sides(&[1..=last, last + 1..=5]));
-        wait_until_settled(&nodes[..usize::from(last)]);
+        let size = usize::from(last);
+        wait("the side has reaped the others", &nodes[..size], |status| {
+            serves(status)
+                && status.members.len() == size
+                && status.cluster.voting.voters == size.max(3)
+        });
     }
     expect_one_side(&nodes[..2], &nodes[2..]);
     network.mend();
@@ -108,7 +113,9 @@ fn a_node_that_resumes_behind_a_partition_is_never_ready() {
     let (network, nodes) = start(3, reaping);
     let paused = &nodes[2];
     paused.freeze();
-    wait_until_settled(&nodes[..2]);
+    wait("the others have reaped it", &nodes[..2], |status| {
+        serves(status) && status.cluster.size == 2 && status.stopped_nodes.is_empty()
+    });
     network.cut(&Cut::sides(&[1..=2, 3..=3]));
     paused.thaw();
     observe("the resumed node is not ready", || match paused.ready() {

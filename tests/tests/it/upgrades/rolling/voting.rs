@@ -3,13 +3,14 @@
 use std::path::Path;
 use std::time::Duration;
 
-use convoke_tests::{Cut, Disk, Fleet, Network, Node};
+use convoke_tests::{Cut, Disk, Fleet, Network, Node, eventually, throughout};
 
 use super::{launch, released_binary, start_joined};
 use crate::partitions::voting::support::{
     all, bind, expect_no_lapse, keep_majority, lacks_quorum, observe, serves, wait,
     wait_until_settled, with_seeds,
 };
+use crate::services::{output, wait_for_output};
 
 #[test]
 fn no_node_loses_quorum_during_an_upgrade_and_a_rollback() {
@@ -140,5 +141,46 @@ fn a_stopped_member_reunites_with_a_later_member_of_the_other_release() {
         wait("the two serve", &[stopped, nodes.remove(2)], |status| {
             serves(status) && status.cluster.size == 2
         });
+    }
+}
+
+/// The release unseats absent voters that this version keeps. Nobody seats them again, so the votes end.
+#[test]
+fn the_two_rules_for_seats_settle_on_one_set_and_lose_no_write() {
+    let released = released_binary();
+    let (old, new) = (Some(&*released), None);
+    for binaries in [&[new, old, new][..], &[new, old, new, old, new]] {
+        let (fleet, size) = (Fleet::new(), binaries.len());
+        let start = |(n, &binary)| {
+            let launch = launch(&fleet, n, binary).unhurried();
+            launch.env("CONVOKE_CLUSTER_EXPECT", size.to_string())
+        };
+        let mut nodes = start_joined((1..).zip(binaries).map(start));
+        Node::wait_until_voters(&nodes);
+        let (staying, going) = nodes.split_at_mut(size / 2 + 1);
+        if let [only] = going {
+            only.terminate();
+        } else {
+            Node::kill_together(&mut *going);
+        }
+        let set_of = |node: &Node| {
+            let voting = node.view().cluster.voting;
+            (voting.voters, voting.epoch)
+        };
+        let set = eventually("the release has unseated them", || {
+            let sets = Vec::from_iter(staying.iter().map(set_of));
+            let is_agreed = sets.iter().all(|it| *it == (staying.len(), sets[0].1));
+            is_agreed.then_some(sets[0]).ok_or(format!("{sets:?}"))
+        });
+        output(&staying[0], &["kv", "put", "mode", "reduced"]);
+        throughout("nobody votes again", Duration::from_secs(2), || {
+            let now = set_of(&staying[0]);
+            (now == set).ok_or(format!("{now:?}"))
+        });
+        going.iter_mut().for_each(Node::restart);
+        Node::wait_until_voters(&nodes);
+        for node in &nodes {
+            wait_for_output(node, &["kv", "get", "mode"], "reduced");
+        }
     }
 }
