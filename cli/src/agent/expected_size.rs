@@ -2,7 +2,7 @@
 //!
 //! Scaling the Helm chart changes that value in a ConfigMap, but neither restarts nor signals the
 //! remaining pods, which would miss the removed ones forever. Only the conditions follow the file:
-//! the bootstrap, which guards quorum, changes at a reload.
+//! the bootstrap and the seats, which guard quorum, change at a reload.
 
 use std::fs;
 use std::path::Path;

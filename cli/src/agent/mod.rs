@@ -27,8 +27,9 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use convoke::file_watch::FileWatch;
-use convoke::{Health, Node, View};
+use convoke::{Bootstrap, Health, Node, View};
 use convoke_core::NodeName;
+use convoke_core::voting::NoQuorum;
 use tokio::runtime::Handle;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
@@ -85,6 +86,7 @@ pub(crate) async fn run(
         number = signals.end() => return Err(interrupted(number)),
     };
     banner::print(&agent, effective);
+    tell_if_waiting_for_a_peer(&agent.node.view(), settings);
     expected_size::follow(sources, effective, agent.api.expected().clone());
     let systemd = Notifier::ready(&agent.node);
     let ended = agent.serve(effective, &level, &mut signals).await;
@@ -111,6 +113,21 @@ pub(crate) async fn run(
         Fault::panicked()
     );
     result
+}
+
+/// Nothing in the configuration of such a node says that it waits for another.
+fn tell_if_waiting_for_a_peer(view: &View, settings: &Settings) {
+    let is_waiting = matches!(
+        view.quorum_status().awaited(),
+        Some(NoQuorum::Bootstrap { .. })
+    );
+    let is_implied =
+        settings.cluster.expect.is_none() && settings.bootstrap() == Bootstrap::Expect(2);
+    if is_waiting && is_implied {
+        info!(
+            "waiting for discovery to find another node. If this one is meant to be alone, set cluster.expect = 1"
+        );
+    }
 }
 
 /// Why the agent stops.
@@ -405,10 +422,11 @@ impl Agent {
         let applied =
             |key: &str| config::is_reloadable(key) && (uses_seeds || key != "cluster.static.seeds");
         info!("configuration reloaded: applied {taken}; autoclean is {autoclean}");
-        for key in ["cluster.expect", "cluster.founder"] {
-            if changed.contains(&key) {
-                info!("applied {key}; it does not affect quorum once the cluster has formed");
-            }
+        if changed.contains(&"cluster.expect") {
+            info!("applied cluster.expect");
+        }
+        if changed.contains(&"cluster.founder") {
+            info!("applied cluster.founder; it does not affect quorum once the cluster has formed");
         }
         // A new profile changes many detector keys, so only the profile is reported.
         let profile = changed.contains(&"detector.profile");

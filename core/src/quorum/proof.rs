@@ -181,6 +181,7 @@ impl Proof {
             return;
         };
         self.rounds = 0;
+        self.round_end = cx.now;
         let age_ms = u32::try_from(age.as_micros().div_ceil(1000)).unwrap_or(u32::MAX);
         for (id, (seq, _)) in std::mem::take(&mut search.waiting) {
             let proof = Message::QuorumProof(QuorumProof { seq, age_ms });

@@ -4,6 +4,7 @@
 //! disagree with its status.
 
 use axum::extract::State;
+use axum::http::Method;
 use axum::response::{IntoResponse as _, Response};
 
 use super::report;
@@ -38,13 +39,18 @@ impl Obstacle {
 }
 
 /// Middleware that adds the obstacle to a refusal that it has caused.
-pub(super) async fn explain(State(service): State<Service>, response: Response) -> Response {
+pub(super) async fn explain(
+    State(service): State<Service>,
+    method: Method,
+    response: Response,
+) -> Response {
     let Some(problem) = response.extensions().get::<Problem>().cloned() else {
         return response;
     };
     let outcome = match problem.slug() {
         "members-unknown" | "leader-unknown" => "cannot tell",
         "synchronizing" => "this node lacks the cluster's keys",
+        "removed" if method == Method::GET => "only --stale (stale=true) reads the old keys",
         "no-quorum" | "removed" | OUTVOTED => "nothing has changed",
         _ => return response,
     };

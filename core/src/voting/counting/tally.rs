@@ -32,6 +32,8 @@ pub(in crate::voting) struct Tally {
     overridden: bool,
     /// The set is so small that a voter which stops keeps its seat.
     is_at_floor: bool,
+    /// See [`Self::is_spared`].
+    spared: Seats,
     /// When the node adopted the set.
     since: Instant,
     /// When the node first heard that a reachable voter of the set was removed.
@@ -48,6 +50,7 @@ impl Tally {
             overridden: self.overridden && voters.any(|voter| fleet.is_removed(voter)),
             is_at_floor: set
                 .is_some_and(|it| it.voters.len() == SEATS_MIN && !fleet.counts_missing(it)),
+            healthy: set.map_or_default(|it| it.seats(|voter| fleet.is_healthy(voter.id()))),
             since: fleet.now,
             ..Self::default()
         };
@@ -99,6 +102,7 @@ impl Tally {
     }
 
     pub(in crate::voting) fn count(&mut self, fleet: Fleet<'_>, seat: usize, voter: &Voter) {
+        self.spared.set(seat, self.is_spared(fleet, seat, voter));
         let facts = Facts {
             listing: self.listing(fleet, seat, voter),
             has_returned: has_returned(fleet, voter),
@@ -121,10 +125,8 @@ impl Tally {
         match fleet.roster.member(voter.id()) {
             Some(member) if member.is_healthy() || voter.id() == fleet.me() => Listing::Healthy,
             Some(member) if member.is_failed() => Listing::Gone,
-            Some(member) if member.standing.state == State::Left => match self.does_without(seat) {
-                true => Listing::Gone,
-                false => Listing::Left(member.since),
-            },
+            Some(_) if self.spared.contains(seat) => Listing::Gone,
+            Some(member) if member.standing.state == State::Left => Listing::Left(member.since),
             Some(member) => Listing::Suspect(member.since),
             // A removal must not make a missing voter count again. All removals from one set share a
             // grace period.
@@ -136,12 +138,14 @@ impl Tally {
         }
     }
 
-    /// Whether a voter that has left keeps its seat without a vote, and so exits at once. It must not stand in
-    /// for another that crashes next.
-    fn does_without(&self, seat: usize) -> bool {
+    /// Whether a voter has left while the two others were healthy. It keeps its seat without a vote, and so
+    /// exits at once. It must not stand in for another that crashes next.
+    fn is_spared(&self, fleet: Fleet<'_>, seat: usize, voter: &Voter) -> bool {
         let mut others = self.healthy;
         others.set(seat, false);
-        self.is_at_floor && (others.len() == SEATS_MIN - 1 || !self.reachable.contains(seat))
+        self.is_at_floor
+            && fleet.state(voter.id()) == Some(State::Left)
+            && (others.len() == SEATS_MIN - 1 || self.spared.contains(seat))
     }
 
     /// Whether the member list or the voter set may still be on its way to this node. If so, the tally

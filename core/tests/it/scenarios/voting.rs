@@ -56,7 +56,10 @@ pub(super) fn discover(world: &mut World, node: usize, seed: usize) {
 
 #[test]
 fn the_quorum_campaign_passes() {
-    for seed in seeded::first(super::chaos::seeds()).map(super::chaos::vary) {
+    // In this one, a set of three arrives after two of its voters have begun to stop.
+    let rare = [385];
+    let seeds = seeded::first(super::chaos::seeds()).map(super::chaos::vary);
+    for seed in seeds.chain(rare) {
         for report in [
             partitions(seed, Rule::Voting),
             replacements(seed, Rule::Voting),

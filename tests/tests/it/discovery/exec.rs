@@ -23,6 +23,7 @@ fn wait_for_status(node: &Node, text: &str) -> String {
 fn an_empty_answer_forms_a_cluster_only_with_the_setting_that_the_node_names() {
     let mut node = launch(&Fleet::new(), 1, "true").start();
     node.wait_for_log(&["discovery found no seeds"]);
+    node.wait_for_log(&["set cluster.expect = 1"]);
     let health = node.convoke(&["health", "--wait", "1s"]);
     health.expect_complaint(&["met 1, need 2", "set cluster.expect = 1"]);
     node.terminate();
