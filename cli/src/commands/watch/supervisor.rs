@@ -63,7 +63,7 @@ impl Supervisor {
         let sending = async {
             // An error means that the supervisor is exiting.
             let _ = send_states(&mut self.socket, states).await;
-            pending().await
+            pending::<()>().await;
         };
         tokio::select! {
             _ = self.processes.leader_exited() => {}

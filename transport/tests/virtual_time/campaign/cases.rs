@@ -240,3 +240,28 @@ fn new_nodes_that_have_heard_of_a_lost_voter_set_recover_once_they_are_erased() 
     );
     assert!(!findings.iter().any(|it| it.is_broken()), "{findings:?}");
 }
+
+#[test]
+fn a_cut_off_node_that_has_probed_only_one_of_two_vouches_for_no_shorter_list() {
+    keeps_every_promise(History {
+        seed: 347229918,
+        setup: Setup {
+            app: 'k',
+            has_host_names: true,
+            has_writers: true,
+            has_candidates: true,
+            ..THREE
+        },
+        steps: vec![
+            Start(on([0, 1, 2])),
+            Wait(2828),
+            Wait(3503),
+            PowerOff(on([2])),
+            Wait(3440),
+            Repair,
+            Wait(25786),
+            Cut(on([2])),
+            Wait(9938),
+        ],
+    });
+}

@@ -105,6 +105,8 @@ pub(super) struct Round {
     /// Those that have lost their votes, and whether they were a majority of some node's voter set.
     erased: BTreeSet<NodeName>,
     pub(super) has_lost_votes: bool,
+    /// Whether the previous round had that or a forced removal, so that the vote which ends it may still be due.
+    pub(super) follows_lost_votes: bool,
     /// Whether a member was removed without a vote, which suspends the guarantees of quorum.
     pub(super) is_forced: bool,
 }
@@ -285,6 +287,7 @@ impl Round {
             gone: BTreeSet::new(),
             erased: BTreeSet::new(),
             has_lost_votes: false,
+            follows_lost_votes: false,
             is_forced: false,
         }
     }

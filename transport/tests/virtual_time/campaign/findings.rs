@@ -43,7 +43,7 @@ pub(super) enum Exception {
     /// A quorum of the voters is gone for good. The campaign removes them.
     VotersGone,
     /// A quorum of the voters has lost its disks, or a member was removed without a vote. Until the repair, leases
-    /// can then overlap, and two sides can have quorum.
+    /// can then overlap, and two sides can have quorum. Until the next vote, quorum can also lapse.
     VotesLost,
     /// New nodes saw no running member, and formed a second cluster. The campaign moves its nodes.
     SecondCluster,

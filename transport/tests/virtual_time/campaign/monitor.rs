@@ -8,7 +8,7 @@ use convoke::{Health, NoQuorum, Node, Phase, Uncertainty};
 use tokio::time::{Instant, sleep};
 
 use super::facts::{Facts, Shared};
-use super::findings::{Exception, Promise};
+use super::findings::{Exception, Finding, Promise};
 use super::history::Step::*;
 use super::history::{Machines, Rule, on};
 use crate::common::{ms, secs};
@@ -193,8 +193,13 @@ fn check_planned_changes(facts: &mut Facts, nodes: &[(usize, Node)]) {
         .iter()
         .find(|(n, node)| staying.has(*n) && !is_ready(node))
     {
+        let round = &facts.round;
+        let finding = match round.follows_lost_votes && round.began.elapsed() < QUORUM_BOUND / 2 {
+            true => Finding::from(Exception::VotesLost),
+            false => Promise::Availability.into(),
+        };
         facts.find(
-            Promise::Availability,
+            finding,
             format_args!(
                 "a planned change has made {n} unready:{}",
                 describe_all(nodes)

@@ -65,10 +65,12 @@ impl Fleet {
         self.is_closed = self.setup.closes_founding;
         let cluster = self.nodes()[0].1.view().identity();
         let mut facts = self.facts.lock();
-        if !facts.round.split_brain().is_broken() {
+        let follows_lost_votes = !facts.round.split_brain().is_broken();
+        if follows_lost_votes {
             facts.leases.clear();
         }
         facts.round = Round::new(facts.wanted_voters(), cluster);
+        facts.round.follows_lost_votes = follows_lost_votes;
         for machine in &mut facts.machines {
             machine.may_be_out = false;
             machine.removal = None;
