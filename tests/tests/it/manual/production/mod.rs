@@ -136,6 +136,8 @@ impl Site {
             1,
         );
         wait_for_series(r#"convoke_condition{id="members_missing"} == 1"#, 2);
+        // A member that has left is a target only until the next discovery. The rules must hold beyond that.
+        wait_for_series(r#"up{instance="10.0.0.3:18083"}"#, 0);
         let rules = monitor.expect("curl -fsS http://127.0.0.1:9090/api/v1/rules");
         let rules: Value = rules.parse().expect("JSON");
         let rules = rules["data"]["groups"][0]["rules"]
