@@ -32,7 +32,7 @@ pub fn engine(members: u32) -> Engine {
         rpc_port: own.rpc_port,
         instance: own.instance,
         version: own.version.clone(),
-        tags: own.tags.clone(),
+        tags: own.tags.to_map(),
         cluster_name: "convoke".into(),
         membership: Membership {
             cluster: CLUSTER,

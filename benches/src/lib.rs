@@ -1,10 +1,11 @@
 //! Convoke's benchmarks.
 //!
 //! [`convergence`], [`fleet`], [`capacity`], [`elections`], [`http`] and [`services`] measure real
-//! nodes on one shared harness. [`proof`] measures simulated clusters. [`crowd`], [`comparison`]
+//! nodes on one shared harness. [`proof`] and [`storm`] measure simulated clusters. [`crowd`], [`comparison`]
 //! and [`pair`] are the fixtures of the hot paths, whose [`instructions`] are also counted.
 
 pub mod capacity;
+mod change;
 #[cfg(feature = "chitchat")]
 mod chitchat_config;
 pub mod comparison;
@@ -18,8 +19,8 @@ pub mod instructions;
 pub mod pair;
 pub mod proof;
 pub mod services;
+pub mod storm;
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -47,6 +48,6 @@ pub fn profile(n: u32) -> Arc<Profile> {
         rpc_port: 5370,
         version: env!("CARGO_PKG_VERSION").into(),
         side: None,
-        tags: BTreeMap::new(),
+        tags: [].into(),
     })
 }

@@ -143,7 +143,7 @@ pub use context::{decision_log, output, stats};
 pub use engine::{Departure, DiscoveryStep, Engine, KnownPeer, SeedFault, Start};
 pub use members::membership::Withdrawal;
 #[doc(hidden)]
-pub use members::{absentees, observers, reconcile};
+pub use members::{absentees, observers, reconcile, ring_positions};
 pub use model::config::Config;
 pub use model::hazard::Hazard;
 pub use model::identity::Identity;
@@ -154,6 +154,7 @@ pub use model::name::{Host, NodeId, NodeName};
 #[doc(hidden)]
 pub use model::seed::{OMISSIONS, OMISSIONS_MAX};
 pub use model::seed::{Seed, SeedError};
+pub use model::tags::MemberTags;
 pub use model::time::Instant;
 pub use model::uncertainty::Uncertainty;
 pub use model::{config, hazard, identity, member, name, time};

@@ -3,18 +3,18 @@
 //! Its timers stop before it has members, so it neither probes nor gossips. Member 0 is the seed and the only voter,
 //! and the others are workers.
 
-use std::collections::BTreeMap;
+use std::collections::HashSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use convoke_core::message::{ClusterId, Message, Messages, Ping, Rumor};
+use convoke_core::message::{ClusterId, Failed, Message, Messages, Ping, Rumor, SeqNo};
 use convoke_core::release::NONVOTER;
 use convoke_core::services::Peer;
 use convoke_core::voting::Bootstrap;
 use convoke_core::{
-    Class, Config, Contact, Engine, Fingerprint, Instant, Membership, NodeName, Output, Packet,
-    Profile, Start, Target, codec,
+    Class, Config, Contact, Engine, Fingerprint, Instant, MemberTags, Membership, NodeName, Output,
+    Packet, Profile, Start, Target, codec,
 };
 
 /// The gossip port of every member.
@@ -28,6 +28,8 @@ const FIRST_SLOT: u32 = 3;
 const CLOCK_DIVISOR: u32 = 1000;
 /// The engine's time when it has voted, and its timers stop.
 const FOUNDED: Duration = Duration::from_secs(2);
+/// Room for the rumors in one datagram.
+const RUMORS_BYTES_MAX: usize = 1050;
 const CLUSTER_NAME: &str = "convoke";
 
 pub(super) struct Cluster {
@@ -40,6 +42,10 @@ pub(super) struct Cluster {
     agent_has: Option<Fingerprint>,
     /// The agent's last digest of its absent members. This engine reaps nobody, so it echoes that.
     absent: u32,
+    /// The members that an event has stopped.
+    stopped: HashSet<Ipv4Addr>,
+    /// The highest number of a [`Cluster::ping`] that the agent has answered.
+    pub(super) answered: u32,
 }
 
 impl Cluster {
@@ -51,7 +57,7 @@ impl Cluster {
             rpc_port: seed.rpc_port,
             instance: seed.instance,
             version: seed.version.clone(),
-            tags: seed.tags.clone(),
+            tags: seed.tags.to_map(),
             cluster_name: CLUSTER_NAME.into(),
             membership: Membership {
                 cluster: ClusterId::from_name(CLUSTER_NAME),
@@ -82,6 +88,8 @@ impl Cluster {
             next: members,
             agent_has: None,
             absent: 0,
+            stopped: HashSet::new(),
+            answered: 0,
         };
         cluster.found();
         // The last member is the sender, which a node without peers has to meet first.
@@ -118,7 +126,7 @@ impl Cluster {
     }
 
     pub(super) fn has_departed(&self, ip: Ipv4Addr) -> bool {
-        (address(1)..address(self.oldest)).contains(&ip)
+        (address(1)..address(self.oldest)).contains(&ip) || self.stopped.contains(&ip)
     }
 
     /// One member leaves and a new one joins. Returns the packet that would gossip that.
@@ -136,6 +144,49 @@ impl Cluster {
         codec::encode(&self.packet(rumors))
     }
 
+    pub(super) fn ping(&self, number: u32) -> Vec<u8> {
+        let ping = Message::Ping(Ping::new(SeqNo(number), None));
+        codec::encode(&self.engine.packet([ping]))
+    }
+
+    /// Changes these members, and returns the packets that would gossip that.
+    pub(super) fn change(
+        &mut self,
+        numbers: &[u32],
+        change: impl Fn(&Profile) -> Rumor,
+    ) -> Vec<Vec<u8>> {
+        let (mut batches, mut bytes) = (Vec::<Vec<_>>::new(), RUMORS_BYTES_MAX);
+        for ip in numbers.iter().copied().map(address) {
+            let member = self.engine.member(name_at(ip).id());
+            let rumor = change(&member.expect("nobody is reaped").profile);
+            match rumor {
+                Rumor::Alive(_) => self.stopped.remove(&ip),
+                _ => self.stopped.insert(ip),
+            };
+            // This engine's timers are stopped, so it accepts only a declaration that has no grace period.
+            self.apply(match rumor.clone() {
+                Rumor::Failed(failed) => Rumor::Failed(Failed {
+                    refused: true,
+                    ..failed
+                }),
+                other => other,
+            });
+            let size = codec::message_bytes(&Message::Rumor(rumor.clone()));
+            bytes += size;
+            match batches.last_mut() {
+                Some(batch) if bytes <= RUMORS_BYTES_MAX => batch.push(rumor),
+                _ => {
+                    batches.push(vec![rumor]);
+                    bytes = size;
+                }
+            }
+        }
+        batches
+            .into_iter()
+            .map(|it| codec::encode(&self.packet(it)))
+            .collect()
+    }
+
     /// Handles a packet from the agent to the member at `ip`, and returns the replies.
     pub(super) fn answer(
         &mut self,
@@ -150,6 +201,12 @@ impl Cluster {
         } else {
             let mut packet = codec::decode(bytes)?;
             self.agent_has = Some(packet.fingerprint);
+            // The agent relays what this engine has told it. Reading that again would only take its CPU time.
+            packet.messages.retain(|it| match it {
+                Message::Rumor(rumor) => rumor.id() == agent.name.id(),
+                Message::Failures(_) | Message::Refutations(_) => false,
+                _ => true,
+            });
             match packet.messages.first_mut() {
                 Some(Message::Ping(ping)) => {
                     turn = next_turn(ping.taken);
@@ -157,7 +214,10 @@ impl Cluster {
                     let suspicion = ping.suspect.take_if(|_| ip != address(0));
                     refutation = suspicion.and_then(|_| self.refute(ip));
                 }
-                Some(Message::Ack(ack)) => self.absent = ack.absent,
+                Some(Message::Ack(ack)) => {
+                    self.absent = ack.absent;
+                    self.answered = self.answered.max(ack.seq.0);
+                }
                 // Only the digests differ, so ask for the agent's.
                 Some(Message::Compare(_)) if self.is_in_sync() => {
                     let mut question = self.packet([]);
@@ -272,7 +332,7 @@ fn profile(number: u32) -> Arc<Profile> {
 
 /// Seven tags, with two services: `exporter`, and one of 50 applications. The seed, which is never replaced,
 /// also has the tag `tier` and the three instances of `db`.
-fn tags(number: u32) -> BTreeMap<String, String> {
+fn tags(number: u32) -> MemberTags {
     let zone = ["a", "b", "c"][number as usize % 3];
     let role = ["web", "api", "worker", "batch"][number as usize % 4];
     let mut tags = format!(

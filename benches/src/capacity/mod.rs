@@ -4,6 +4,7 @@
 //! runs once, in its own namespace and under a watchdog, as in the [`fleet`](crate::fleet) benchmark.
 
 mod cluster;
+mod events;
 mod features;
 mod peers;
 mod steps;
@@ -37,6 +38,9 @@ struct Args {
     /// Instead of the usual steps, time each route, command and kind of watch
     #[arg(long, conflicts_with = "turnover")]
     features: bool,
+    /// Instead of the usual steps, lose and heal a zone and a rack, and restart and retag the whole fleet
+    #[arg(long, conflicts_with_all = ["turnover", "features"])]
+    events: bool,
     /// Seconds after which the watchdog ends a run, in addition to the time that --turnover needs
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     deadline: u64,
@@ -51,13 +55,14 @@ pub fn main() -> anyhow::Result<()> {
     let measured = args.turnover.map(Duration::from_secs);
     namespace::serve(|members, namespace| {
         let launcher = Launcher {
-            fleet: measured.is_none() && !args.features,
-            has_dns: args.features,
+            fleet: measured.is_none() && !args.features && !args.events,
+            has_dns: args.features || args.events,
             ..Launcher::new(Kind::Convoke, &args.program, namespace.folder().into())?
         };
         match measured {
             Some(measured) => turnover::run(&launcher, members, measured),
             None if args.features => features::run(&launcher, members),
+            None if args.events => events::run(&launcher, members),
             None => steps::run(&launcher, members, Duration::from_secs(args.seconds)),
         }
     });

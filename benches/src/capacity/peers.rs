@@ -9,8 +9,9 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context as _, bail, ensure};
 use convoke::identity::{GOSSIP_ALPN, RPC_ALPN, peer_name};
 use convoke::{Identity, Secret};
+use convoke_core::message::Rumor;
 use convoke_core::services::{Message, Now, Output, QueryReply, Services, ServicesConfig};
-use convoke_core::{Class, Contact, NodeName, codec};
+use convoke_core::{Class, Contact, NodeName, Profile, codec};
 use quinn::{Connection, Endpoint, Incoming, RecvStream};
 
 use super::cluster::{self, Cluster, PORT, RPC_PORT};
@@ -20,6 +21,8 @@ const COPIES: usize = 4;
 /// The first byte of the stream that carries the services' messages.
 const MESSAGE_STREAM: u8 = 0;
 const POLL: Duration = Duration::from_millis(10);
+const PING_POLL: Duration = Duration::from_millis(1);
+const POLLS_PER_PING: u32 = 500;
 
 /// All connections share one engine behind a lock, which is never held across an await.
 #[derive(Clone)]
@@ -27,7 +30,8 @@ pub(super) struct Peers(Arc<Mutex<State>>);
 
 struct State {
     cluster: Cluster,
-    connections: Vec<Connection>,
+    /// With the member's address, oldest first.
+    connections: Vec<(Ipv4Addr, Connection)>,
     first_contact: Option<Instant>,
 }
 
@@ -95,9 +99,34 @@ impl Peers {
     fn replace(&self) {
         let mut state = self.state();
         let packet = state.cluster.replace_one();
-        let connections = state.connections.iter().rev();
-        let sent = connections.filter(|it| it.send_datagram(packet.clone().into()).is_ok());
-        sent.take(COPIES).for_each(drop);
+        state.send(state.connections.iter().rev(), &packet);
+    }
+
+    /// Changes these members, and gossips that to the agent. Returns when the agent has read it.
+    pub(super) fn change(&self, numbers: &[u32], change: impl Fn(&Profile) -> Rumor) {
+        let mut state = self.state();
+        for packet in state.cluster.change(numbers, change) {
+            // The oldest connections are those to the agent's neighbors.
+            state.send(state.connections.iter(), &packet);
+        }
+        drop(state);
+        self.ping();
+    }
+
+    /// Pings the agent until it answers.
+    pub(super) fn ping(&self) {
+        let number = self.state().cluster.answered + 1;
+        for polls in 0.. {
+            let state = self.state();
+            if state.cluster.answered >= number {
+                return;
+            }
+            if polls % POLLS_PER_PING == 0 {
+                state.send(state.connections.iter(), &state.cluster.ping(number));
+            }
+            drop(state);
+            sleep(PING_POLL);
+        }
     }
 
     async fn accept(
@@ -126,7 +155,7 @@ impl Peers {
                 .replicate(&connection, cluster::name_at(ip), &agent.name)
                 .await;
         }
-        self.state().connections.push(connection.clone());
+        self.state().connections.push((ip, connection.clone()));
         loop {
             let (class, bytes) = tokio::select! {
                 datagram = connection.read_datagram() => (Class::Datagram, datagram?.to_vec()),
@@ -134,6 +163,9 @@ impl Peers {
                     (Class::Reliable, stream?.read_to_end(codec::PACKET_BYTES_MAX).await?)
                 }
             };
+            if self.state().cluster.has_departed(ip) {
+                continue;
+            }
             let replies = self.state().cluster.answer(&agent, ip, class, &bytes)?;
             for (class, bytes) in replies {
                 tokio::spawn(send(connection.clone(), class, bytes));
@@ -190,6 +222,19 @@ impl Peers {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    /// Sends [`COPIES`] of a packet, over the first of these connections whose members run.
+    fn send<'a>(
+        &self,
+        connections: impl Iterator<Item = &'a (Ipv4Addr, Connection)>,
+        packet: &[u8],
+    ) {
+        let running = connections.filter(|(ip, _)| !self.cluster.has_departed(*ip));
+        let sent = running.filter(|(_, it)| it.send_datagram(packet.to_vec().into()).is_ok());
+        sent.take(COPIES).for_each(drop);
     }
 }
 

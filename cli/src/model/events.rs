@@ -190,7 +190,7 @@ fn of_profile(profile: &Profile) -> Detail {
         incarnation: Some(profile.life.incarnation.0),
         address: Some(profile.address),
         version: Some(release_of(&profile.version).to_owned()),
-        tags: Some(profile.tags.clone()),
+        tags: Some(profile.tags.to_map()),
         not_serving: status
             .filter(|_| !serves(profile))
             .map(|it| it.as_str().to_owned()),

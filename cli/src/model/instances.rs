@@ -76,7 +76,7 @@ impl Instance {
             port: instance.port,
             state: has_state.then(|| instance.state.as_str().into()),
             tags: tags
-                .map(|(key, value)| (key.clone(), value.clone()))
+                .map(|(key, value)| (key.into(), value.into()))
                 .collect(),
         }
     }

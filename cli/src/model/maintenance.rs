@@ -79,7 +79,7 @@ pub(crate) fn last_tags(node: &Node) -> Vec<String> {
         let service = declared(key, value).map(|it| it.0);
         tags.retain(|own_key, own| match declared(own_key, own) {
             Some((name, _)) => !service.is_some_and(|it| it.eq_ignore_ascii_case(name)),
-            None => (own_key, &*own) != (key, value),
+            None => (own_key.as_str(), own.as_str()) != (key, value),
         });
     }
     Vec::from_iter(tags.iter().map(|(key, value)| format!("{key}={value}")))

@@ -1,4 +1,3 @@
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -137,7 +136,7 @@ fn an_event_is_an_object_on_one_line() {
         rpc_port: 5370,
         version: "0.1.0".into(),
         side: None,
-        tags: BTreeMap::from([("zone".into(), "x".into())]),
+        tags: [("zone".into(), "x".into())].into(),
     };
     assert_eq!(
         json(Event::MemberJoined(Arc::new(profile))),

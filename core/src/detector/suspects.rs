@@ -27,6 +27,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug, Default)]
 pub(super) struct Suspects {
     suspicions: BTreeMap<NodeId, Suspicion>,
+    /// Each observer with each suspect on which it may still report. A rack that is cut off suspects the whole
+    /// fleet, so a new suspicion must not visit all others.
+    observed: BTreeSet<(NodeId, NodeId)>,
     /// The suspects whose host check may still be due.
     unchecked: BTreeSet<NodeId>,
     flaps: Flaps,
@@ -93,13 +96,17 @@ impl Suspects {
         cx.prepare_observers(self.len());
         self.unchecked.insert(id);
         let observers = cx.observers(id, Member::is_present);
+        (self.observed).extend(observers.iter().map(|&observer| (observer, id)));
         self.suspicions
             .insert(id, Suspicion::new(life, observers, cx.now));
     }
 
     pub(super) fn close(&mut self, cx: &mut Context<'_>, id: NodeId) {
-        if self.suspicions.remove(&id).is_none() {
+        let Some(suspicion) = self.suspicions.remove(&id) else {
             return;
+        };
+        for &observer in suspicion.observers() {
+            self.observed.remove(&(observer, id));
         }
         self.unchecked.remove(&id);
         cx.timers.stop(Timer::Suspicion(id));
@@ -131,7 +138,12 @@ impl Suspects {
 
     /// Stops waiting for reports from an unresponsive observer.
     pub(super) fn discount_observer(&mut self, cx: &mut Context<'_>, observer: NodeId) {
-        for (&id, suspicion) in &mut self.suspicions {
+        let observed = (observer, NodeId(0))..=(observer, NodeId(u64::MAX));
+        // Reporters stay observers, so an observer that is not lost now never is.
+        for (_, id) in self.observed.extract_if(observed, |_| true) {
+            let Some(suspicion) = self.suspicions.get_mut(&id) else {
+                continue;
+            };
             // Rule: unresponsive-observers
             if suspicion.lose_observer(observer) {
                 let deadline = deadline(cx, &self.flaps, id, suspicion);

@@ -148,6 +148,10 @@ impl Suspicion {
         self.refused.contains(&by)
     }
 
+    pub(super) fn observers(&self) -> &[NodeId] {
+        &self.observers
+    }
+
     /// Stops expecting a report from an unresponsive observer. Returns whether one was expected.
     pub(super) fn lose_observer(&mut self, id: NodeId) -> bool {
         let before = self.observers.len();

@@ -148,7 +148,7 @@ impl Engine {
             rpc_port: start.rpc_port,
             version: start.version,
             side: None,
-            tags: start.tags,
+            tags: start.tags.into(),
         };
         let local = LocalNode::new(profile, start.cluster_name, &membership);
         let mut shared = Shared::new(config, local, seed);
@@ -224,7 +224,7 @@ impl Engine {
         if !tags_fit(&tags) {
             return Err(TagsError);
         }
-        self.edit_profile(now, |profile| profile.tags = tags);
+        self.edit_profile(now, |profile| profile.tags = tags.into());
         Ok(())
     }
 

@@ -1,6 +1,5 @@
 //! Sample members for unit tests.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::model::member::{Admission, Incarnation, Instance, Life, Member, Profile, Standing};
@@ -22,7 +21,7 @@ pub(crate) fn profile(name: &str, life: Life) -> Arc<Profile> {
         rpc_port: 5370,
         version: env!("CARGO_PKG_VERSION").into(),
         side: None,
-        tags: BTreeMap::new(),
+        tags: [].into(),
     })
 }
 

@@ -26,6 +26,6 @@ mod table;
 mod tombstones;
 
 pub use address_book::KnownPeer;
-pub use rings::observers;
 pub(crate) use rings::{PRIMARY_OBSERVERS, Rings, distinct};
+pub use rings::{observers, positions as ring_positions};
 pub(crate) use roster::{Change, Roster, Transition};

@@ -1,5 +1,6 @@
 //! Maps keyed by [`NodeId`], with a deterministic iteration order.
 
+use std::collections::HashSet;
 use std::hash::{BuildHasherDefault, Hasher};
 
 use indexmap::IndexMap;
@@ -29,3 +30,4 @@ impl Hasher for IdHasher {
 }
 
 pub(crate) type IdMap<T> = IndexMap<NodeId, T, BuildHasherDefault<IdHasher>>;
+pub(crate) type IdSet = HashSet<NodeId, BuildHasherDefault<IdHasher>>;

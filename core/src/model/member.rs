@@ -8,17 +8,17 @@
 //! outranks every incarnation of the removed member.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use serde::de::Visitor;
 use serde::{Deserialize, Deserializer, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::model::name::{NodeId, NodeName};
-use crate::model::release::Announcement;
+use crate::model::release::{Announcement, shared_version};
+use crate::model::tags::MemberTags;
 use crate::model::time::Instant;
 
 /// Maximum total size of a member's tags, in bytes. Each tag counts as its key, its value and two
@@ -106,7 +106,7 @@ pub struct Profile {
     /// on that side. `None` if it knew of no partition.
     pub side: Option<NodeId>,
     /// Application-defined labels, limited to [`TAGS_BYTES_MAX`].
-    pub tags: BTreeMap<String, String>,
+    pub tags: MemberTags,
 }
 
 /// An entry of the local member list.
@@ -255,11 +255,8 @@ impl PartialOrd for Standing {
     }
 }
 
-/// Reads a version string without serde's two intermediate copies. Most members run the local
-/// release, so their versions share one allocation.
+/// Reads a version string without serde's two intermediate copies.
 fn shared<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<str>, D::Error> {
-    static LOCAL: LazyLock<Arc<str>> = LazyLock::new(|| env!("CARGO_PKG_VERSION").into());
-
     struct Text;
 
     impl Visitor<'_> for Text {
@@ -270,10 +267,7 @@ fn shared<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<str>, D::Err
         }
 
         fn visit_str<E>(self, text: &str) -> Result<Arc<str>, E> {
-            Ok(match text == &**LOCAL {
-                true => LOCAL.clone(),
-                false => text.into(),
-            })
+            Ok(shared_version(text))
         }
     }
 
@@ -301,7 +295,7 @@ impl Profile {
             rpc_port: 0,
             version: "".into(),
             side: None,
-            tags: BTreeMap::new(),
+            tags: MemberTags::default(),
         }
     }
 
@@ -331,11 +325,9 @@ impl Profile {
 }
 
 /// Whether the tags are within [`TAGS_BYTES_MAX`].
-pub fn tags_fit(tags: &BTreeMap<String, String>) -> bool {
-    tags.iter()
-        .map(|(key, value)| key.len() + value.len() + 2)
-        .sum::<usize>()
-        <= TAGS_BYTES_MAX
+pub fn tags_fit<T: AsRef<str>>(tags: impl IntoIterator<Item = (T, T)>) -> bool {
+    let bytes = |(key, value): (T, T)| key.as_ref().len() + value.as_ref().len() + 2;
+    tags.into_iter().map(bytes).sum::<usize>() <= TAGS_BYTES_MAX
 }
 
 impl Member {
@@ -474,7 +466,7 @@ mod tests {
             rpc_port: 5370,
             version: "0".into(),
             side: None,
-            tags: BTreeMap::new(),
+            tags: MemberTags::default(),
         };
         assert!(profile(10, 1).supersedes(&profile(20, 1)));
         assert!(!profile(20, 1).supersedes(&profile(10, 1)));

@@ -15,5 +15,6 @@ pub mod release;
 pub(crate) mod seed;
 pub mod setting_names;
 pub(crate) mod sizes;
+pub(crate) mod tags;
 pub mod time;
 pub(crate) mod uncertainty;

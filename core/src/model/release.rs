@@ -4,6 +4,7 @@
 //! a member appends words to its release, as build metadata.
 
 use std::fmt;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use strum::VariantArray;
@@ -94,6 +95,16 @@ pub fn split(version: &str) -> (&str, &str) {
     // For a few bytes, a scan is much cheaper than a pattern search.
     let end = version.bytes().position(|byte| byte == b'+');
     version.split_at(end.unwrap_or(version.len()))
+}
+
+/// A copy of a version. The members of a large fleet mostly have the same few, which share their memory.
+pub fn shared_version(version: &str) -> Arc<str> {
+    static COMMON: LazyLock<[Arc<str>; 3]> = LazyLock::new(|| {
+        let words = [String::new(), NONVOTER.into(), format!("{NONVOTER}{KEYS}")];
+        words.map(|words| format!("{LOCAL}{words}").into())
+    });
+    let common = COMMON.iter().find(|it| ***it == *version);
+    common.map_or_else(|| version.into(), Arc::clone)
 }
 
 impl Announcement {

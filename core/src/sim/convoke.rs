@@ -62,7 +62,7 @@ pub(super) fn profile(identity: &Identity) -> Arc<Profile> {
         rpc_port: identity.contact.address.port() + 1000,
         version: env!("CARGO_PKG_VERSION").into(),
         side: None,
-        tags: identity.tags.clone(),
+        tags: (&identity.tags).into(),
     })
 }
 
@@ -81,7 +81,7 @@ fn start(profile: &Profile, cluster_name: Arc<str>, memory: &Memory) -> Start {
         rpc_port: profile.rpc_port,
         instance: profile.instance,
         version: profile.version.clone(),
-        tags: profile.tags.clone(),
+        tags: profile.tags.to_map(),
         cluster_name,
         membership: memory.membership.clone(),
         contacts: memory.contacts.clone(),

@@ -52,7 +52,7 @@ fn engine() -> Engine {
         rpc_port: own.rpc_port,
         instance: Instance::new(1, 0),
         version: own.version.clone(),
-        tags: own.tags.clone(),
+        tags: own.tags.to_map(),
         cluster_name: "convoke".into(),
         membership: Membership::founding(ClusterId(7), own.life.incarnation, false),
         contacts: Vec::new(),

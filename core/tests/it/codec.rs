@@ -256,7 +256,7 @@ fn invalid_ranges_are_refused() {
 #[test]
 fn profiles_over_their_bounds_are_refused_wherever_they_are() {
     let mut large = (*profile("a@10.0.0.1", 1)).clone();
-    large.tags.insert("k".into(), "v".repeat(2000));
+    large.tags = [("k".into(), "v".repeat(2000))].into();
     let large = std::sync::Arc::new(large);
     let failed = Standing::failed(large.life);
     let joining = JoinRequest {

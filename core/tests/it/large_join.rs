@@ -44,7 +44,7 @@ fn engine(number: u32) -> Engine {
         rpc_port: own.rpc_port,
         instance: own.instance,
         version: own.version,
-        tags: own.tags,
+        tags: own.tags.to_map(),
         cluster_name: "convoke".into(),
         membership: Membership::founding(ClusterId(number.into()), Incarnation(1), false),
         contacts: Vec::new(),

@@ -2,7 +2,6 @@
 //!
 //! The input is a sequence of packets, divided by [`SEPARATOR`]. The members take turns to send them.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -122,7 +121,7 @@ pub(super) fn start(local: &Profile) -> Start {
         rpc_port: local.rpc_port,
         instance: local.instance,
         version: local.version.clone(),
-        tags: local.tags.clone(),
+        tags: local.tags.to_map(),
         cluster_name: "prod".into(),
         membership: Membership::founding(cluster(), local.life.incarnation, true),
         contacts: Vec::new(),
@@ -160,6 +159,6 @@ pub(super) fn profile(name: &str, number: u8) -> Arc<Profile> {
         rpc_port: 5370,
         version: "0.3.0".into(),
         side: None,
-        tags: BTreeMap::new(),
+        tags: [].into(),
     })
 }

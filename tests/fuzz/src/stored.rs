@@ -56,7 +56,7 @@ pub fn tags(input: &[u8]) {
     };
     let fit = tags_fit(&tags);
     let mut profile = packets::profile("a@192.0.2.1", 1);
-    Arc::make_mut(&mut profile).tags = tags;
+    Arc::make_mut(&mut profile).tags = tags.into();
     let packet = packets::packet(Rumor::Alive(profile));
     let received = codec::decode(&codec::encode(&packet)).ok();
     assert_eq!(received, fit.then_some(packet));

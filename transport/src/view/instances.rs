@@ -1,27 +1,25 @@
 //! The instances of services. A service is a view of tags: see [`ports`](crate::ports).
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use convoke_core::NodeId;
 use convoke_core::release::Instances;
+use convoke_core::{MemberTags, NodeId};
 use rpds::RedBlackTreeSetSync;
 use serde::{Deserialize, Serialize};
 
+use super::instance_set::{Entry, InstanceSet};
 use super::{MemberState, MemberView, NotServing, View};
 use crate::view::ports::{declared, has_tag, is_scope};
 
 type Tags = BTreeMap<String, String>;
-/// A service's name in lower case, a member and a port.
-pub(super) type Entry = (Arc<str>, NodeId, u16);
 
 /// Lets a lookup read only the members that it concerns. Views share it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Index {
     /// The instances in the tags of serving members.
-    pub(super) serving: RedBlackTreeSetSync<Entry>,
+    pub(super) serving: InstanceSet,
     /// Those of the other members that have not left.
-    pub(super) out: RedBlackTreeSetSync<Entry>,
+    pub(super) out: InstanceSet,
     /// The members that announce [`Instances::Withheld`], and have not left.
     pub(super) withholding: RedBlackTreeSetSync<NodeId>,
     /// The serving members that announce [`Instances::Restoring`].
@@ -41,7 +39,7 @@ pub struct ServiceInstance<'a> {
     /// Whether it is in service.
     pub state: InstanceState,
     /// The tags that its member has while the instance is in service.
-    pub(super) member_tags: &'a Tags,
+    pub(super) member_tags: &'a MemberTags,
 }
 
 /// Whether an instance is in service, and why not. Members send it, so its variants cannot change.
@@ -80,18 +78,11 @@ fn word(member: &MemberView) -> Instances {
     member.announcement.words.instances
 }
 
-fn replace_entries(
-    set: &mut RedBlackTreeSetSync<Entry>,
-    [before, after]: [Option<&MemberView>; 2],
-) {
-    if before.map(MemberView::tags) == after.map(MemberView::tags) {
-        return;
-    }
-    for entry in before.into_iter().flat_map(entries) {
-        set.remove_mut(&entry);
-    }
-    for entry in after.into_iter().flat_map(entries) {
-        set.insert_mut(entry);
+fn replace_entries(set: &mut InstanceSet, members: [Option<&MemberView>; 2]) {
+    let [before, after] = members.map(|it| it.into_iter().flat_map(entries));
+    if !before.clone().eq(after.clone()) {
+        before.for_each(|entry| set.remove(entry));
+        after.for_each(|entry| set.insert(entry));
     }
 }
 
@@ -103,9 +94,9 @@ pub(super) fn replace_id(set: &mut RedBlackTreeSetSync<NodeId>, members: [Option
     }
 }
 
-fn entries(member: &MemberView) -> impl Iterator<Item = Entry> {
+fn entries(member: &MemberView) -> impl Iterator<Item = Entry<'_>> + Clone {
     let ports = member.tags().iter().filter_map(|it| declared(it.0, it.1));
-    ports.map(|(name, port)| (name.to_ascii_lowercase().into(), member.name.id(), port))
+    ports.map(|(name, port)| (name, member.name.id(), port))
 }
 
 impl View {
@@ -120,14 +111,7 @@ impl View {
     /// Each service in order, with the number of its [instances](View::instances). Reads no member.
     #[doc(hidden)]
     pub fn instance_counts(&self) -> Vec<(&str, usize)> {
-        let mut counts: Vec<(&str, usize)> = Vec::new();
-        for (service, ..) in &self.members.instances().serving {
-            match counts.last_mut() {
-                Some((last, count)) if **last == **service => *count += 1,
-                _ => counts.push((service, 1)),
-            }
-        }
-        counts
+        self.members.instances().serving.counts()
     }
 
     /// The serving members that have restarted, and whose held tags may not all be back.
@@ -139,48 +123,37 @@ impl View {
 
     pub(super) fn indexed<'a>(
         &'a self,
-        set: &'a RedBlackTreeSetSync<Entry>,
+        set: &'a InstanceSet,
         service: Option<&str>,
     ) -> impl Iterator<Item = ServiceInstance<'a>> + use<'a> {
-        of_service(set, service).filter_map(|entry| self.instance(entry))
+        set.of(service).filter_map(|entry| self.instance(entry))
     }
 
-    pub(super) fn instance<'a>(&'a self, entry: &'a Entry) -> Option<ServiceInstance<'a>> {
+    pub(super) fn instance<'a>(&'a self, entry: Entry<'a>) -> Option<ServiceInstance<'a>> {
         let (service, id, port) = entry;
-        let member = self.members.by_id(*id)?;
+        let member = self.members.by_id(id)?;
         Some(ServiceInstance {
             service,
             member,
-            port: *port,
+            port,
             state: InstanceState::Passing.on(member),
             member_tags: member.tags(),
         })
     }
 }
 
-/// The entries of one service, whatever its case, or of all.
-pub(super) fn of_service<'a>(
-    set: &'a RedBlackTreeSetSync<Entry>,
-    service: Option<&str>,
-) -> impl Iterator<Item = &'a Entry> + use<'a> {
-    let wanted = service.map(str::to_ascii_lowercase);
-    let first: Entry = (wanted.as_deref().unwrap_or_default().into(), NodeId(0), 0);
-    let is_wanted = move |it: &&Entry| wanted.as_deref().is_none_or(|name| *it.0 == *name);
-    set.range(first..).take_while(is_wanted)
-}
-
 impl<'a> ServiceInstance<'a> {
     /// Its member's tags, without those of the service's other instances.
-    pub fn tags(self) -> impl Iterator<Item = (&'a String, &'a String)> {
+    pub fn tags(self) -> impl Iterator<Item = (&'a str, &'a str)> {
         let all = self.member_tags;
         // `has_tag` reads every tag, and is always true for a member without scopes.
-        let has_scopes = all.keys().any(|key| is_scope(key));
+        let has_scopes = all.keys().any(is_scope);
         let is_own = move |key| !is_scope(key) && has_tag(all, (self.service, self.port), key);
         all.iter().filter(move |it| !has_scopes || is_own(it.0))
     }
 
     pub(super) fn has_all(self, tags: &Tags) -> bool {
-        tags.iter().all(|tag| self.tags().any(|own| own == tag))
+        (tags.iter()).all(|(key, value)| self.tags().any(|own| own == (key, value)))
     }
 }
 
@@ -224,7 +197,7 @@ mod tests {
     fn scan(view: &View, only_web: bool, is_listed: fn(&MemberView) -> bool) -> Vec<Found> {
         let mut found = Vec::new();
         for member in view.members().filter(|it| is_listed(it)) {
-            let tag = |key| member.tags().get(key).map(String::as_str);
+            let tag = |key| member.tags().get(key);
             for (service, key) in [
                 ("http", "http_port"),
                 ("http", "HTTP_port.82"),

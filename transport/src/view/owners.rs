@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use convoke_core::services::{ZONE_TAG, owners};
 use convoke_core::{NodeId, Uncertainty};
 
-use super::instances::of_service;
 use super::running::digest;
 use super::{MemberView, ServiceInstance, View};
 
@@ -97,8 +96,8 @@ impl View {
         let zone = self.local_zone().filter(|_| prefers_local_zone);
         let rank = |count, wants_local| {
             // Like the hash, the id of an instance is the same in every release.
-            let entries = of_service(&self.members.instances().serving, Some(service));
-            let candidates = entries.map(|entry @ &(_, id, port)| {
+            let entries = self.members.instances().serving.of(Some(service));
+            let candidates = entries.map(|entry @ (_, id, port)| {
                 // Zones decide only the owners after the first.
                 let member = (count > 1).then(|| self.members.by_id(id)).flatten();
                 let zone = member.map(|it| digest(it.zone().unwrap_or(it.name.as_str())));
@@ -173,7 +172,7 @@ impl MemberView {
 }
 
 pub(crate) fn zone_of(profile: &convoke_core::Profile) -> Option<&str> {
-    profile.tags.get(ZONE_TAG).map(String::as_str)
+    profile.tags.get(ZONE_TAG)
 }
 
 #[cfg(test)]

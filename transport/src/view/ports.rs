@@ -12,6 +12,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use convoke_core::MemberTags;
+
 const SUFFIX: &str = "_port";
 /// Stands for the service in a scope that applies to all.
 const ALL_SERVICES: &str = "*";
@@ -72,7 +74,7 @@ pub fn instance_key(key: &str, value: &str) -> Option<String> {
 /// assert!(!has_tag(&tags, ("http", 9000), "web"));
 /// ```
 #[doc(hidden)]
-pub fn has_tag(tags: &Tags, (service, port): (&str, u16), key: &str) -> bool {
+pub fn has_tag(tags: &MemberTags, (service, port): (&str, u16), key: &str) -> bool {
     let applies = |scope: &str| {
         scope_service(scope, key)
             .is_some_and(|name| name == ALL_SERVICES || name.eq_ignore_ascii_case(service))

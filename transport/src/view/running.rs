@@ -131,9 +131,9 @@ impl Running {
 }
 
 impl TagFilter {
-    fn of(tags: &BTreeMap<String, String>) -> Self {
+    fn of(tags: impl IntoIterator<Item = impl Hash>) -> Self {
         let bits = |hash: u64| 1 << (hash & 63) | 1 << (hash >> 6 & 63) | 1 << (hash >> 12 & 63);
-        Self(tags.iter().fold(0, |all, tag| all | bits(digest(tag))))
+        Self(tags.into_iter().fold(0, |all, tag| all | bits(digest(tag))))
     }
 }
 
@@ -194,7 +194,7 @@ mod tests {
                         .filter(|it| it.state.is_running())
                         .filter(is_there);
                     assert_eq!(view.running_at(member.address).count(), there.count());
-                    let tags = member.tags();
+                    let tags = &member.tags().to_map();
                     let mut found: Vec<_> = view.running_with(tags).collect();
                     found.sort_by_key(|it| &it.name);
                     let has = |it: &&MemberView| it.state.is_running() && it.has_tags(tags);

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use convoke_core::{NodeId, NodeName, Profile};
+use convoke_core::{MemberTags, NodeId, NodeName, Profile};
 use serde::{Deserialize, Serialize};
 
 use super::ports::declared;
@@ -17,7 +17,7 @@ use super::{InstanceState, MemberView, ServiceInstance, View};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HeldInstances {
     /// The member's tags if all of these were in service.
-    pub(crate) tags: BTreeMap<String, String>,
+    pub(crate) tags: MemberTags,
     /// By the service's name in lower case and the port. Those that pass are included, because the asking
     /// node may not have heard yet that one has recovered.
     pub(crate) states: BTreeMap<(String, u16), InstanceState>,

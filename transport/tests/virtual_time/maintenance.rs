@@ -19,7 +19,7 @@ async fn a_node_hands_over_and_withdraws_its_held_tags_but_keeps_voting() {
     let (cluster, nodes) = stored_fleet(3).await;
     let (node, peer, job) = (&nodes[0], &nodes[1], job());
     let peer_sees = async |keys: &[&str]| {
-        let has_keys = |it: &MemberView| it.tags().keys().eq(keys);
+        let has_keys = |it: &MemberView| it.tags().keys().eq(keys.iter().copied());
         let seen = peer.wait_for(|view| view.member(node.name()).is_some_and(has_keys));
         within(secs(1), seen).await.unwrap();
     };

@@ -24,7 +24,7 @@ pub(super) struct Obstacle {
 
 impl Obstacle {
     pub(super) async fn of(service: &Service) -> Option<Self> {
-        let conditions = report::status(service, false).await.conditions;
+        let conditions = report::status(service).await.conditions;
         let find = |kind: Kind| conditions.iter().find(|it| it.id == kind.id());
         let causes = [Kind::NoQuorum, Kind::NotReached, Kind::Downed];
         let condition = causes.into_iter().find_map(find)?.clone();

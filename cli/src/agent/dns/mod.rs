@@ -1,13 +1,14 @@
 //! The DNS interface: an authoritative, read-only server for the names of the running members.
 //!
-//! `names` says which records a member has, `zone` indexes them, `selection` covers the names that
-//! are not indexed, `message` is the wire format, `responder` answers from the node's view, and
-//! `sockets` and `datagrams` carry the bytes.
+//! `names` spells the names, `selection` says which records a member has for one, `records` keeps those, and
+//! `zone` answers with them. `message` is the wire format, `responder` follows the node's view, and `sockets` and
+//! `datagrams` carry the bytes.
 
 mod datagrams;
 mod message;
 mod metrics;
 mod names;
+mod records;
 mod responder;
 mod selection;
 mod sockets;

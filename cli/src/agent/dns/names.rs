@@ -1,15 +1,14 @@
-//! The names and records of one member. `docs/dns.md` states these rules for users.
+//! DNS names, and how those of members and tags are spelled. `docs/dns.md` states these rules for users.
 
 use std::net::IpAddr;
 
-use convoke::Profile;
 use convoke::elections::ElectionName;
-use convoke::ports::{declared, has_tag};
-use convoke::view::serves;
-use convoke_core::NodeName;
+use convoke_core::{NodeId, NodeName};
 use hickory_proto::rr::Name;
 
 const LABEL_BYTES_MAX: usize = 63;
+/// With a length byte for each label, and one for the root.
+const NAME_BYTES_MAX: usize = 255;
 /// The label under which the names in `members`, `tag` and `_tcp` exist a second time. Their
 /// answers there prefer members in the local zone.
 pub(super) const PREFERRING: &str = "prefer-local-zone";
@@ -17,8 +16,7 @@ pub(super) const PREFERRING: &str = "prefer-local-zone";
 pub(super) const BRANCHES: [&str; 6] = ["leader", "members", "node", PREFERRING, "tag", "_tcp"];
 
 /// A name under the domain, in lower case. Its labels are stored from right to left, each preceded
-/// by its length. A name's key is therefore a prefix of the keys of all names below it, and comes
-/// directly before them in a sorted map.
+/// by its length. A name's key is therefore a prefix of the keys of all names below it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Key(Vec<u8>);
 
@@ -61,6 +59,24 @@ impl Key {
         label.parse().ok()
     }
 
+    /// The members whose own name this may be: the inverse of [`host`].
+    pub(super) fn hosts(&self) -> Vec<NodeId> {
+        let mut labels: Vec<_> = self.labels().map(String::from_utf8_lossy).collect();
+        labels.reverse();
+        if labels.pop().is_none_or(|it| it != "node") {
+            return Vec::new();
+        }
+        let Some((first, host)) = labels.split_first() else {
+            return Vec::new();
+        };
+        let host = host.join(".");
+        let names = [host.replace('-', ":"), host].map(|host| format!("{first}@{host}").parse());
+        let named = names.iter().flatten().map(NodeName::id);
+        named
+            .chain(u64::from_str_radix(first, 16).map(NodeId))
+            .collect()
+    }
+
     /// Whether `other` is this name or one below it.
     pub(super) fn covers(&self, other: &Self) -> bool {
         other.0.starts_with(&self.0)
@@ -75,39 +91,44 @@ pub(super) enum Data {
     Service(u16, NodeName, IpAddr),
 }
 
-/// Every record of a running member. One that does not serve is in no name of a tag or a service.
-pub(super) fn records(member: &Profile, domain: &Name) -> Vec<(Key, Data)> {
-    let ip = member.address.ip().to_canonical();
-    let branch = |label: &str| Key::default().child(label);
-    let offered = member.tags.iter().filter(|_| serves(member));
-    let tags = offered.clone().filter_map(|(key, value)| {
-        Some((key, branch("tag").child(label(key)?).child(label(value)?)))
-    });
-    let tags: Vec<_> = tags.collect();
-    let own = key(&host(&member.name, domain), domain).into_iter();
-    let tagged = tags.iter().map(|(_, name)| name.clone());
-    let addressed = own.chain([branch("members")]).chain(tagged);
-    let mut records: Vec<_> = addressed.map(|key| (key, Data::Address(ip))).collect();
-    for (service, instance @ (_, port)) in offered.filter_map(service) {
-        let own = (tags.iter()).filter(|(key, _)| has_tag(&member.tags, instance, key));
-        let parents = own.map(|(_, name)| name.clone()).chain([Key::default()]);
-        records.extend(parents.map(|parent| {
-            let data = Data::Service(port, member.name.clone(), ip);
-            (parent.child("_tcp").child(&service), data)
-        }));
-    }
-    records
-}
-
 /// The member's own DNS name: `app.10.0.0.1.node.DOMAIN` for `app@10.0.0.1`. The member's id is
 /// used instead if its node name is too long, or has capitals. DNS ignores case, so a name with
 /// capitals could collide with another.
 pub(super) fn host(member: &NodeName, domain: &Name) -> Name {
-    let is_exact = !member.as_str().contains(|c: char| c.is_ascii_uppercase());
-    let labels: Option<Vec<_>> = member.as_str().split(['@', '.']).map(label).collect();
-    let name = (labels.filter(|_| is_exact)).and_then(|labels| under_node(labels, domain));
-    name.or_else(|| under_node([member.id().to_string()], domain))
+    let labels: Vec<_> = if is_spelled_out(member, domain) {
+        words(member)
+            .map(|word| word.bytes().map(label_byte).collect())
+            .collect()
+    } else {
+        vec![member.id().to_string().into_bytes()]
+    };
+    let name = Name::from_labels(labels.into_iter().chain([b"node".to_vec()]));
+    (name.and_then(|it| it.append_domain(domain)))
         .expect("the configuration limits the length of the domain")
+}
+
+/// Whether the member's own name is the one with these labels under `node`, or lies below it. The labels run
+/// from right to left. Returns how many labels the member's name has in addition.
+pub(super) fn depth_below(member: &NodeName, domain: &Name, labels: &[Vec<u8>]) -> Option<usize> {
+    if !is_spelled_out(member, domain) {
+        return (labels == [member.id().to_string().into_bytes()]).then_some(0);
+    }
+    let mut words = words(member).rev();
+    let is_next = |label: &Vec<u8>| words.next().is_some_and(|word| is_label_of(label, word));
+    labels.iter().all(is_next).then(|| words.count())
+}
+
+fn words(member: &NodeName) -> impl DoubleEndedIterator<Item = &str> {
+    member.as_str().split(['@', '.'])
+}
+
+fn is_spelled_out(member: &NodeName, domain: &Name) -> bool {
+    let labels = [member.as_str().as_bytes(), b"node"]
+        .into_iter()
+        .chain(domain);
+    labels.map(|label| label.len() + 1).sum::<usize>() < NAME_BYTES_MAX
+        && !member.as_str().contains(|c: char| c.is_ascii_uppercase())
+        && words(member).all(has_label)
 }
 
 /// The key of a name, or `None` if the name is outside the domain.
@@ -116,25 +137,8 @@ pub(super) fn key(name: &Name, domain: &Name) -> Option<Key> {
     (domain.zone_of(name)).then(|| Key::new(name.iter().take(depth)))
 }
 
-fn under_node(labels: impl IntoIterator<Item = String>, domain: &Name) -> Option<Name> {
-    let labels = labels.into_iter().chain(["node".to_owned()]);
-    let name = Name::from_labels(labels.map(String::into_bytes)).ok()?;
-    name.append_domain(domain).ok()
-}
-
-/// The service label and the instance that a tag declares: `http_port=80` gives `_http`, and `http`
-/// with 80.
-pub(super) fn service<'a>((key, value): (&'a String, &String)) -> Option<(String, (&'a str, u16))> {
-    let instance @ (name, _) = declared(key, value)?;
-    Some((label(&format!("_{name}"))?.to_ascii_lowercase(), instance))
-}
-
-/// Turns text into a label, replacing ASCII punctuation by `-`. Non-ASCII text has no label,
-/// because replacing its characters would give unrelated values the same label.
-fn label(text: &str) -> Option<String> {
-    has_label(text).then(|| text.bytes().map(label_byte).map(char::from).collect())
-}
-
+/// Whether the text can be a label, in which `-` replaces ASCII punctuation. Non-ASCII text cannot, because
+/// replacing its characters would give unrelated values the same label.
 pub(super) fn has_label(text: &str) -> bool {
     text.is_ascii() && (1..=LABEL_BYTES_MAX).contains(&text.len())
 }
@@ -150,4 +154,14 @@ fn label_byte(byte: u8) -> u8 {
         true => byte,
         false => b'-',
     }
+}
+
+/// Whether this label stands for the service: `_http` for `http`. Without a label, whether any does.
+pub(super) fn is_label_of_service(label: Option<&[u8]>, service: &str) -> bool {
+    let is_it = |label: &[u8]| {
+        label
+            .strip_prefix(b"_")
+            .is_some_and(|it| is_label_of(it, service))
+    };
+    label.map_or(service.is_ascii() && service.len() < LABEL_BYTES_MAX, is_it)
 }

@@ -7,7 +7,8 @@ use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode}
 use hickory_proto::rr::{DNSClass, Name, RecordType};
 
 use super::message::Answer;
-use super::zone::{RECORDS_MAX, SELECTIONS_MAX};
+use super::records::RECORDS_MAX;
+use super::zone::NAMES_MAX;
 use super::*;
 
 fn member(name: &str, ip: &str, tags: &[(&str, &str)]) -> Arc<Profile> {
@@ -145,6 +146,10 @@ fn every_srv_target_leads_to_its_member_alone() {
         "n@h-i",
         &format!("{}@h", "n".repeat(64)),
         &long_host,
+        // The longest name that is spelled out, and the shortest that is not.
+        &long_host[..240],
+        &long_host[..241],
+        "n@fd00::1",
     ];
     let members = (1..)
         .zip(names)
@@ -169,6 +174,8 @@ fn negative_answers_tell_a_missing_name_from_a_missing_type() {
         ("_tcp.convoke", NoError),
         ("role.tag.convoke", NoError),
         ("h.node.convoke", NoError),
+        ("b.h.node.convoke", NXDomain),
+        ("x.a.h.node.convoke", NXDomain),
         ("rol.tag.convoke", NXDomain),
         ("db.role.tag.convoke", NXDomain),
         ("x.members.convoke", NXDomain),
@@ -277,7 +284,9 @@ fn after_any_history_the_zone_holds_exactly_its_members() {
                 _ => members.insert(n, member(&format!("n{n}@h"), &ip, &tags)),
             };
             zone.update(members.values());
-            let chosen = members.values().filter(|it| it.tags["role"] != "b");
+            let chosen = members
+                .values()
+                .filter(|it| it.tags.get("role") != Some("b"));
             let ips = BTreeSet::from_iter(chosen.clone().map(|it| it.address.ip().to_string()));
             let found = ask(&mut zone, "a.role.tag.convoke", RecordType::A);
             assert_eq!(found, Vec::from_iter(ips), "seed {seed}");
@@ -354,18 +363,50 @@ fn the_names_above_a_selection_exist() {
 }
 
 #[test]
-fn a_large_selection_gives_the_same_part_as_the_index() {
+fn a_large_set_gives_the_same_part_under_any_name_and_after_a_new_scan() {
     let mut zone = web_servers(300);
     let part = ask(&mut zone, "members.convoke", RecordType::A);
     let name = "80.http_port.80.http_port.tag.convoke";
     assert_eq!(ask(&mut zone, name, RecordType::A), part);
-    for n in 0..SELECTIONS_MAX {
+    for n in 0..NAMES_MAX {
         let other = format!("{n}.v.80.http_port.tag.convoke");
         assert!(ask(&mut zone, &other, RecordType::A).is_empty());
     }
     assert_eq!(ask(&mut zone, name, RecordType::A), part);
     let question = &query(name, RecordType::A).queries[0];
     assert!(zone.answer(question).is_limited);
+}
+
+#[test]
+fn after_any_history_a_large_set_gives_the_same_answer_as_a_new_scan() {
+    let (mut rng, mut zone) = (fastrand::Rng::with_seed(1), zone(&[]));
+    let mut members = BTreeMap::new();
+    for (round, percent) in [90, 80, 95, 50, 30, 40, 10, 100, 35]
+        .into_iter()
+        .enumerate()
+    {
+        for n in 0..500 {
+            // Pairs of members share an address.
+            let ip = format!("10.0.0.{}", n / 2);
+            members.remove(&n);
+            if rng.u8(..100) < percent {
+                members.insert(
+                    n,
+                    member(&format!("n{n}@h"), &ip, &[("v", "1"), ("x_port", "1")]),
+                );
+            }
+        }
+        zone.update(members.values());
+        let unasked = "1.v.".repeat(round + 2);
+        for (service, kind) in [("", RecordType::A), ("_x._tcp.", RecordType::SRV)] {
+            let kept = ask(&mut zone, &format!("{service}1.v.tag.convoke"), kind);
+            assert_ne!(kept, [""; 0]);
+            assert_eq!(
+                kept,
+                ask(&mut zone, &format!("{service}{unasked}tag.convoke"), kind)
+            );
+        }
+    }
 }
 
 #[test]

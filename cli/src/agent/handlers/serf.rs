@@ -23,7 +23,7 @@ pub(super) fn program(script: &Program, event: &EventObject) -> Program {
 
 pub(super) fn environment(event: &EventObject, local: &Node) -> Vec<(String, String)> {
     let view = local.view();
-    let tags = view.member(local.name()).map(|own| own.tags().clone());
+    let tags = view.member(local.name()).map(|own| own.tags().to_map());
     let (tags, detail) = (tags.unwrap_or_default(), &event.detail);
     let subject = detail.name.clone().unwrap_or_default();
     let mut variables = match event.event.as_str() {
@@ -128,7 +128,10 @@ impl Members {
         let name = event_name(kind).and(event.detail.node.clone())?;
         let mut event = event.clone();
         let given = event.detail.address.zip(event.detail.tags.take());
-        let listed = || view.member(&name).map(|it| (it.address, it.tags().clone()));
+        let listed = || {
+            view.member(&name)
+                .map(|it| (it.address, it.tags().to_map()))
+        };
         let known = self.0.remove(&name).map(|it| (it.address, it.tags));
         let (address, tags) = given.or(known).or_else(listed)?;
         if ![REMOVED, FORGOTTEN].contains(&kind) && name != *view.local() {
@@ -151,7 +154,7 @@ pub(super) fn own_join(node: &Node) -> Option<EventObject> {
     let detail = Detail {
         node: Some(own.name.clone()),
         address: Some(own.address),
-        tags: Some(own.tags().clone()),
+        tags: Some(own.tags().to_map()),
         ..Detail::default()
     };
     Some(EventObject::unnumbered(JOINED, detail))

@@ -137,7 +137,7 @@ fn the_selection_follows_its_member_when_rows_move() {
 #[test]
 fn peer_text_is_escaped_at_every_terminal_size() {
     let mut status = status(3, 0);
-    status.members[0].tags.insert("a".into(), "\x1b[2J".into());
+    status.members[0].tags = [("a".into(), "\x1b[2J".into())].into();
     let mut state = State::new(status);
     assert_shows(&mut state, &crate::text::escape::line("a=\x1b[2J"));
     for (width, height) in [(1, 1), (20, 4), (80, 24), (200, 60)] {

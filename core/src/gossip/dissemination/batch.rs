@@ -83,7 +83,6 @@ impl Batch {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
     use std::sync::Arc;
 
     use super::*;
@@ -247,7 +246,7 @@ mod tests {
             assert_eq!(told((*said).clone()), Some(said.clone()), "a duplicate");
             assert_eq!(told(at(0)), None, "another profile has this version");
             let mut others = [at(1), at(1), at(1)];
-            others[0].tags = BTreeMap::from([("a".into(), "b".into())]);
+            others[0].tags = [("a".into(), "b".into())].into();
             others[1].rpc_port += 1;
             others[2].life.admission.0 += 1;
             for other in others {

@@ -174,9 +174,7 @@ impl Dissemination {
                 .set_by(Timer::Flush, pacing.flush_at(hold, cx.now, cx.rng));
         }
         let (id, compact) = (rumor.id(), traits.restated.then(|| rumor.clone()));
-        let dropped = self
-            .backlog
-            .push(rumor, from, traits.in_fingerprint, cx.config.rumors_max);
+        let dropped = self.backlog.push(rumor, from, traits, cx.config.rumors_max);
         cx.stats.rumors_dropped += u64::from(dropped);
         // Rule: two-copies
         if traits.routine {

@@ -54,9 +54,9 @@ impl Pacing {
         now + self.delay(now).max(min).mul_f64(0.5 + rng.f64())
     }
 
-    /// When to flush what the last flush left over.
+    /// When to flush what the last flush left over. That flush was full, so a longer wait would save no packet.
     pub(super) fn next_flush_at(&self, now: Instant, rng: &mut fastrand::Rng) -> Instant {
-        now + self.current.mul_f64(0.5 + rng.f64())
+        now + self.min.mul_f64(0.5 + rng.f64())
     }
 
     /// Adapts the delay to a flush, up to `max`.

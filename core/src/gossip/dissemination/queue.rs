@@ -8,6 +8,7 @@
 //! that is next needed. By then, many such rumors are finished.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use crate::members::id_table::IdTable;
 use crate::model::name::NodeId;
@@ -75,10 +76,10 @@ impl Queue {
         first.is_some_and(|(rank, _)| *rank < Rank::FIRST_DUE)
     }
 
-    /// The urgencies of the fresh rumors, most urgent first.
-    pub(super) fn fresh_urgencies(&self) -> impl Iterator<Item = u8> {
-        let fresh = self.order.ranks.range(..Rank::FIRST_DUE);
-        fresh.filter_map(|(_, id)| Some(self.rumors.get(*id)?.urgency))
+    /// Whether a fresh rumor has one of these urgencies.
+    pub(super) fn has_fresh_of(&self, urgencies: RangeInclusive<u8>) -> bool {
+        let ranks = Rank::fresh(*urgencies.start(), 0)..Rank::fresh(urgencies.end() + 1, 0);
+        self.order.ranks.range(ranks).next().is_some()
     }
 
     /// Appends a rumor, replacing any older one about the same member.

@@ -261,7 +261,8 @@ impl Nearest {
     }
 }
 
-fn positions(id: NodeId) -> [u64; RINGS] {
+/// Where a member lies on each ring.
+pub fn positions(id: NodeId) -> [u64; RINGS] {
     std::array::from_fn(|ring| position(id, ring))
 }
 

@@ -17,6 +17,7 @@ use std::time::Duration;
 use crate::context::output::{Event, Partition, PartitionKind};
 use crate::context::{Context, Timer};
 use crate::model::config::SplitBrain;
+use crate::model::id_map::IdSet;
 use crate::model::member::{Fingerprint, Instance, Profile};
 use crate::model::name::NodeId;
 use crate::model::time::Instant;
@@ -412,16 +413,18 @@ impl Partitions {
 
     fn describe(&self, cx: &Context<'_>, quorum: bool) -> Option<Partition> {
         let active = self.classifier.active()?;
-        let mut unreachable = match self.classifier.is_isolated() {
-            true => cx.names(
-                cx.roster
-                    .cluster_members()
-                    .map(|(id, _)| id)
-                    .filter(|&id| id != cx.me),
-            ),
-            false => cx.names(self.classifier.lost().iter().copied()),
+        let mut lost: IdSet = if self.classifier.is_isolated() {
+            let all = cx.roster.cluster_members().map(|(id, _)| id);
+            all.filter(|&id| id != cx.me).collect()
+        } else {
+            self.classifier.lost().iter().copied().collect()
         };
-        unreachable.sort_unstable();
+        // A partition grows for seconds. The names that stay are in order already, which the stable sort uses.
+        let listed = self.description.iter().flat_map(|it| &it.unreachable);
+        let staying = listed.filter(|name| lost.remove(&name.id()));
+        let mut unreachable: Vec<_> = staying.cloned().collect();
+        unreachable.extend(cx.names(lost));
+        unreachable.sort();
         Some(Partition {
             kind: active.kind,
             share: share(cx, unreachable.len()),

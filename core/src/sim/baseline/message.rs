@@ -229,7 +229,7 @@ fn meta_bytes(profile: &Profile) -> usize {
     if profile.tags.is_empty() {
         return 0;
     }
-    let pair = |(key, value): (&String, &String)| text(key) + text(value);
+    let pair = |(key, value): (&str, &str)| text(key) + text(value);
     2 + profile.tags.iter().map(pair).sum::<usize>()
 }
 

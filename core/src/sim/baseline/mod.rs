@@ -142,7 +142,7 @@ impl Protocol for Baseline {
             rpc_port: identity.contact.address.port().wrapping_add(1000),
             version: "".into(),
             side: None,
-            tags: identity.tags.clone(),
+            tags: (&identity.tags).into(),
         });
         let mut members = Members::empty();
         let slot = members

@@ -53,7 +53,7 @@ pub(super) fn profile(number: u32) -> Arc<Profile> {
         rpc_port: 5370,
         version: "".into(),
         side: None,
-        tags: BTreeMap::new(),
+        tags: [].into(),
     })
 }
 

@@ -275,7 +275,7 @@ fn any_profile() -> impl Strategy<Value = Arc<Profile>> {
                 rpc_port,
                 version,
                 side,
-                tags,
+                tags: tags.into(),
             })
         })
 }

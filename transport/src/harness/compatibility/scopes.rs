@@ -32,7 +32,7 @@ fn released_scopes_select_the_same_instances() {
         ("zone", &[80, 81, 82, 90]),
     ] {
         let mut ports = vec![80, 81, 82, 90];
-        ports.retain(|&port| has_tag(&tags, ("http", port), key));
+        ports.retain(|&port| has_tag(&(&tags).into(), ("http", port), key));
         assert_eq!(ports, expected, "{key}");
     }
 }

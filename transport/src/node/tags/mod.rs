@@ -81,7 +81,7 @@ impl Node {
     pub fn tags(&self) -> BTreeMap<String, String> {
         let view = self.view();
         let own = view.member(self.name());
-        own.map(|member| member.tags().clone()).unwrap_or_default()
+        own.map(|member| member.tags().to_map()).unwrap_or_default()
     }
 
     /// Replaces all of this node's tags and gossips them. The change is lost at a restart. Keys

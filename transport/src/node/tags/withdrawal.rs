@@ -92,7 +92,7 @@ impl Withdrawal {
             }
         }
         if !held.states.is_empty() {
-            held.tags = table.published_with(holders.iter().map(|it| it.0));
+            held.tags = table.published_with(holders.iter().map(|it| it.0)).into();
         }
         held
     }

@@ -105,7 +105,7 @@ async fn held_tags_end_with_their_guard_or_a_drain_and_are_never_stored() {
     let (cluster, nodes) = stored_fleet(2).await;
     let (node, peer) = (&nodes[0], &nodes[1]);
     let peer_sees = async |keys: &[&str]| {
-        let has_keys = |it: &MemberView| it.tags().keys().eq(keys);
+        let has_keys = |it: &MemberView| it.tags().keys().eq(keys.iter().copied());
         let seen = peer.wait_for(|view| view.member(node.name()).is_some_and(has_keys));
         within(ms(100), seen).await.unwrap();
     };

@@ -57,13 +57,24 @@ pub(super) async fn respond<T: Serialize>(
     items: impl Stream<Item = Result<T, Problem>> + Send + 'static,
     held_bytes: usize,
 ) -> Result<Response, Problem> {
+    respond_between("", items, "", held_bytes).await
+}
+
+/// Like [`respond`], for an array within a larger document.
+pub(super) async fn respond_between<T: Serialize>(
+    before: &str,
+    items: impl Stream<Item = Result<T, Problem>> + Send + 'static,
+    after: &str,
+    held_bytes: usize,
+) -> Result<Response, Problem> {
     let content_type = [(header::CONTENT_TYPE, "application/json")];
     let mut array = Array {
         items: Box::pin(items),
+        end: format!("]{after}"),
         is_empty: true,
         is_complete: false,
     };
-    let first = array.chunk(b"[").await?;
+    let first = array.chunk(format!("{before}[").as_bytes()).await?;
     if array.is_complete {
         return Ok((content_type, first).into_response());
     }
@@ -86,6 +97,8 @@ pub(super) async fn respond<T: Serialize>(
 
 struct Array<S> {
     items: Pin<Box<S>>,
+    /// The closing bracket, and the rest of the document.
+    end: String,
     is_empty: bool,
     is_complete: bool,
 }
@@ -96,7 +109,7 @@ impl<T: Serialize, S: Stream<Item = Result<T, Problem>>> Array<S> {
         while chunk.len() < CHUNK_BYTES {
             let Some(item) = self.items.next().await else {
                 self.is_complete = true;
-                chunk.push(b']');
+                chunk.extend(self.end.as_bytes());
                 break;
             };
             if !std::mem::take(&mut self.is_empty) {

@@ -1,11 +1,14 @@
 //! The member list and single members.
 
+use std::sync::Arc;
+
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use convoke::{Hazard, MemberView, Node};
+use convoke::{Hazard, MemberView, Node, View};
 use convoke_core::NodeName;
+use futures_util::{Stream, TryStreamExt as _, stream};
 use serde::{Serialize, Serializer};
 use utoipa::ToSchema;
 
@@ -13,7 +16,7 @@ use super::extract::{Name, Segments};
 use super::instances::vouched_view;
 use super::parameters::Parameters;
 use super::query::MembersQuery;
-use super::{Answer, RPC_TIMEOUT};
+use super::{Answer, RPC_TIMEOUT, listing};
 use crate::agent::api::access::Caller;
 use crate::agent::api::peer_reports;
 use crate::agent::api::service::Service;
@@ -81,9 +84,25 @@ pub(in crate::agent::api) async fn members(
     };
     let mut members = query.filter.select(&view);
     let headers = query.paginate(&uri, &mut members, |member| &member.name);
-    let (node, seats) = (&service.node, Seats::of(&view));
-    let members = members.iter().map(|it| Member::of(node, &seats, it));
-    Ok((headers, Json(Array(members.map(ListedMember::Current)))).into_response())
+    let names = members.iter().map(|it| it.name.clone()).collect();
+    let (members, held_bytes) = describe(service.node, view, names);
+    let members = members.map_ok(ListedMember::Current);
+    Ok((headers, listing::respond(members, held_bytes).await?).into_response())
+}
+
+/// Describes these members as fast as the client reads, and returns the memory that this holds. All at once,
+/// a large fleet would take more memory than the agent, and hold up its probes.
+pub(super) fn describe(
+    node: Node,
+    view: Arc<View>,
+    names: Vec<NodeName>,
+) -> (impl Stream<Item = Result<Member, Problem>>, usize) {
+    let (seats, held_bytes) = (Seats::of(&view), size_of_val(&*names));
+    let describe = move |name| Some(Ok(Member::of(&node, &seats, view.member(&name)?)));
+    (
+        stream::iter(names.into_iter().filter_map(describe)),
+        held_bytes,
+    )
 }
 
 /// Get one member

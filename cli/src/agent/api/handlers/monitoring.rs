@@ -119,7 +119,7 @@ fn is_on_this_host(view: &View, member: &MemberView) -> bool {
 fn labels<'a>(
     view: &View,
     member: &MemberView,
-    tags: impl Iterator<Item = (&'a String, &'a String)>,
+    tags: impl Iterator<Item = (&'a str, &'a str)>,
     is_https: bool,
 ) -> BTreeMap<String, String> {
     let label = |key: &str, value: &str| {

@@ -2,10 +2,11 @@
 
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
+use axum::response::Response;
 use axum::{Extension, Json};
 
-use super::Answer;
 use super::parameters::Parameters;
+use super::{listing, members};
 use crate::agent::api::access::Caller;
 use crate::agent::api::report;
 use crate::agent::api::service::Service;
@@ -22,17 +23,31 @@ pub(in crate::agent::api) async fn status(
     State(service): State<Service>,
     Extension(caller): Extension<Caller>,
     uri: Uri,
-) -> Answer<Status> {
+) -> Result<Response, Problem> {
     let with_members = Parameters::parse(&uri)?.one("members", str::parse)? != Some(false);
-    let mut status = report::status(&service, with_members).await;
-    if !with_members {
-        let local = super::members::find(&service.node, &status.local);
-        status.members.extend(local);
-    }
+    let (mut status, view) =
+        report::observe(&service, |status, view, _| (status, view.clone())).await;
     if !caller.role.is_operator() {
         status.withhold_output();
     }
-    Ok(Json(status))
+    let mut names = vec![status.local.clone()];
+    if with_members {
+        names.clear();
+        for member in view.members() {
+            names.push(member.name.clone());
+            (status.running_nodes).extend(member.state.is_running().then(|| member.name.clone()));
+        }
+    }
+    let text = serde_json::to_string(&status).expect("a status is plain data");
+    // No string can contain this text, because its quotes would be escaped.
+    let (before, after) =
+        (text.split_once(r#""members":[],"health":"#)).expect("these fields are adjacent");
+    let (members, held_bytes) = members::describe(service.node, view.into(), names);
+    let [before, after] = [
+        format!(r#"{before}"members":"#),
+        format!(r#","health":{after}"#),
+    ];
+    listing::respond_between(&before, members, &after, held_bytes).await
 }
 
 /// Get the details of this node

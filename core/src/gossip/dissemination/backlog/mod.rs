@@ -6,6 +6,7 @@
 #[cfg(test)]
 mod tests;
 
+use super::Traits;
 use super::pacing::Pacing;
 use super::queue::Queue;
 use crate::model::config::Config;
@@ -24,9 +25,18 @@ pub(super) const FANOUT_MIN: usize = 2;
 /// Number of retransmissions skipped for a routine update. Each duplicate received
 /// saves a retransmission, and such a rumor gets fewer duplicates.
 pub(super) const RETRANSMITS_SKIPPED: usize = 2;
-/// The urgency of the local node's own profile; `JOIN` is that of other profiles. Lower is more urgent.
+
+// The urgencies of rumors. Lower is more urgent.
+/// The local node's own profile.
 const OWN: u8 = 0;
-const JOIN: u8 = 3;
+/// A leave or a removal.
+const DEPARTURE: u8 = 1;
+/// An [urgent](Traits::urgent) profile. Behind other declarations, it could arrive after the grace period of the
+/// one that it refutes.
+const REFUTATION: u8 = 2;
+const DECLARATION: u8 = 3;
+/// Any other profile.
+const JOIN: u8 = 4;
 
 #[derive(Debug)]
 pub(super) struct Backlog {
@@ -78,11 +88,11 @@ impl Backlog {
         &mut self,
         rumor: Rumor,
         from: Option<NodeId>,
-        in_fingerprint: bool,
+        traits: Traits,
         rumors_max: usize,
     ) -> bool {
-        let urgency = urgency(&rumor, self.me);
-        self.queue.push(rumor, from, urgency, in_fingerprint);
+        let urgency = urgency(&rumor, traits, self.me);
+        self.queue.push(rumor, from, urgency, traits.in_fingerprint);
         let full = self.queue.len() > rumors_max;
         if full {
             self.queue.drop_least();
@@ -92,13 +102,13 @@ impl Backlog {
 
     /// Whether no rumor other than the local node's own profile is fresh.
     pub(super) fn has_only_own(&self) -> bool {
-        self.queue.fresh_urgencies().all(|urgency| urgency == OWN)
+        !self.queue.has_fresh_of(DEPARTURE..=JOIN)
     }
 
     /// Whether all fresh rumors are profiles of live members.
     pub(super) fn has_only_joins(&self) -> bool {
-        let first = self.queue.fresh_urgencies().find(|&urgency| urgency != OWN);
-        first.is_none_or(|urgency| urgency == JOIN)
+        let has = |urgency| self.queue.has_fresh_of(urgency..=urgency);
+        !has(DEPARTURE) && !has(DECLARATION)
     }
 
     /// Takes fresh rumors, most urgent first. Under load the batching delay grows to the gossip
@@ -155,11 +165,12 @@ impl Backlog {
     }
 }
 
-fn urgency(rumor: &Rumor, me: NodeId) -> u8 {
+fn urgency(rumor: &Rumor, traits: Traits, me: NodeId) -> u8 {
     match rumor.standing().state {
         State::Alive if rumor.id() == me => OWN,
-        State::Removed | State::Left => 1,
-        State::Failed => 2,
+        State::Removed | State::Left => DEPARTURE,
+        State::Alive if traits.urgent => REFUTATION,
+        State::Failed => DECLARATION,
         State::Alive => JOIN,
     }
 }

@@ -37,12 +37,19 @@ fn left(n: u64) -> Rumor {
     }
 }
 
+fn traits(in_fingerprint: bool) -> Traits {
+    Traits {
+        in_fingerprint,
+        ..Traits::default()
+    }
+}
+
 fn backlog() -> Backlog {
     Backlog::new(&Config::lan(), ME, at(0))
 }
 
 fn push(backlog: &mut Backlog, rumor: Rumor) {
-    backlog.push(rumor, None, true, 100);
+    backlog.push(rumor, None, traits(true), 100);
 }
 
 /// Up to `max` rumors that are retransmitted to a peer.
@@ -91,7 +98,7 @@ fn three_agreeing_peers_end_retransmission() {
 #[test]
 fn agreement_drops_only_what_the_fingerprint_reflects() {
     let mut backlog = backlog();
-    backlog.push(left(1), None, false, 100);
+    backlog.push(left(1), None, traits(false), 100);
     backlog.flush(&Config::lan(), 4, 1000, at(0));
     for peer in 1..=3 {
         backlog.on_agreement(NodeId(peer));
@@ -175,16 +182,28 @@ fn a_refutation_is_sent_in_full_while_it_replaces_a_new_profile() {
 }
 
 #[test]
+fn a_refutation_overtakes_the_declarations_that_fill_the_queue() {
+    let mut backlog = backlog();
+    (1..=100).for_each(|n| push(&mut backlog, failed(n)));
+    let urgent = Traits {
+        urgent: true,
+        ..Traits::default()
+    };
+    assert!(backlog.push(alive(1), None, urgent, 100));
+    assert_eq!(backlog.queue.take_fresh(1), [(alive(1), None)]);
+}
+
+#[test]
 fn a_full_queue_drops_the_least_urgent() {
     let mut backlog = backlog();
     for n in 0..5 {
-        backlog.push(alive(n), None, true, 4);
+        backlog.push(alive(n), None, traits(true), 4);
     }
-    assert!(backlog.push(left(9), None, true, 4));
+    assert!(backlog.push(left(9), None, traits(true), 4));
     assert_eq!(backlog.queue.len(), 4);
     let waiting = backlog.queue.take_fresh(2);
     assert_eq!((&waiting[0].0, &waiting[1].0), (&left(9), &alive(0)));
-    assert!(backlog.push(alive(7), None, true, 4));
+    assert!(backlog.push(alive(7), None, traits(true), 4));
     let waiting = backlog.flush(&Config::lan(), 4, 1000, at(0));
     let waiting: Vec<_> = waiting.into_iter().map(|fresh| fresh.rumor).collect();
     assert_eq!(
@@ -198,14 +217,14 @@ fn a_full_queue_drops_the_least_urgent() {
 fn a_full_queue_drops_finished_rumors_first() {
     let mut backlog = backlog();
     for n in 0..4 {
-        backlog.push(alive(n), None, true, 4);
+        backlog.push(alive(n), None, traits(true), 4);
     }
     backlog.flush(&Config::lan(), 4, 1000, at(0));
     for n in 0..4 {
         (0..Config::lan().retransmits_max).for_each(|_| backlog.queue.count_duplicate(&alive(n)));
     }
-    assert!(backlog.push(left(9), None, true, 4));
-    assert!(backlog.push(alive(7), None, true, 4));
+    assert!(backlog.push(left(9), None, traits(true), 4));
+    assert!(backlog.push(alive(7), None, traits(true), 4));
     let waiting = backlog.flush(&Config::lan(), 4, 1000, at(0));
     let waiting: Vec<_> = waiting.into_iter().map(|fresh| fresh.rumor).collect();
     assert_eq!(waiting, [left(9), alive(7)]);
@@ -227,6 +246,12 @@ struct Entry {
     ticks: u8,
 }
 
+impl Entry {
+    fn urgency(&self) -> u8 {
+        urgency(&self.rumor, Traits::default(), ME)
+    }
+}
+
 impl Naive {
     fn push(&mut self, rumor: Rumor, in_fingerprint: bool, rumors_max: usize) -> bool {
         self.queue.retain(|held| held.rumor.id() != rumor.id());
@@ -241,7 +266,7 @@ impl Naive {
         if full {
             let done = |held: &Entry| !held.fresh && held.sent >= Config::lan().retransmits_max;
             let sent = |held: &Entry| (!held.fresh).then_some(held.sent);
-            let order = |held: &Entry| (done(held), urgency(&held.rumor, ME), sent(held));
+            let order = |held: &Entry| (done(held), held.urgency(), sent(held));
             let entries = self.queue.iter().enumerate();
             let least = entries.max_by_key(|(place, held)| (order(held), *place));
             self.queue.remove(least.unwrap().0);
@@ -258,7 +283,7 @@ impl Naive {
 
     fn flush(&mut self, max: usize) -> Vec<Rumor> {
         let mut fresh: Vec<_> = self.queue.iter_mut().filter(|held| held.fresh).collect();
-        fresh.sort_by_key(|held| urgency(&held.rumor, ME));
+        fresh.sort_by_key(|held| held.urgency());
         let taken = fresh.into_iter().take(max).map(|held| {
             held.fresh = false;
             held.rumor.clone()
@@ -272,7 +297,7 @@ impl Naive {
             !held.fresh && held.sent < retransmits_max && !(peer_agrees && held.in_fingerprint)
         };
         let mut due: Vec<_> = self.queue.iter_mut().filter(is_due).collect();
-        due.sort_by_key(|held| (urgency(&held.rumor, ME), held.sent));
+        due.sort_by_key(|held| (held.urgency(), held.sent));
         let taken = due.into_iter().take(max).map(|held| {
             held.sent += 1;
             held.rumor.clone()
@@ -353,7 +378,7 @@ fn compare(step: Step, backlog: &mut Backlog, naive: &mut Naive) {
     const RUMORS_MAX: usize = 8;
     match step {
         Step::Push(rumor, in_fingerprint) => {
-            let dropped = backlog.push(rumor.clone(), None, in_fingerprint, RUMORS_MAX);
+            let dropped = backlog.push(rumor.clone(), None, traits(in_fingerprint), RUMORS_MAX);
             assert_eq!(dropped, naive.push(rumor, in_fingerprint, RUMORS_MAX));
         }
         Step::Duplicate(rumor) => {

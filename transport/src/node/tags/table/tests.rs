@@ -98,7 +98,7 @@ fn an_instance_has_the_tags_of_its_own_holders_and_of_those_without_a_port() {
                     holder.contains_key(key) && (own.is_empty() || own.contains(&instance))
                 };
                 assert_eq!(
-                    has_tag(&tags, (&instance.0, instance.1), key),
+                    has_tag(&(&tags).into(), (&instance.0, instance.1), key),
                     key == "zone" || holders.iter().any(gives),
                     "{key} of {instance:?} among {holders:?}"
                 );
