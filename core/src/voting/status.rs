@@ -8,7 +8,7 @@ use super::first_set::bootstrap::{Bootstrap, Seed};
 use super::voters::{Seats, VoterSet};
 use crate::members::Roster;
 use crate::members::membership::Withdrawal;
-use crate::model::config::Config;
+use crate::model::config::{Config, QuorumRule, SplitBrain};
 use crate::model::hazard::Hazard;
 use crate::model::name::{NodeId, NodeName};
 use crate::model::setting_names::Setting;
@@ -138,14 +138,37 @@ impl QuorumStatus {
     /// # Errors
     /// If this node has no quorum, or too few working voters would remain.
     pub fn check_stop(&self) -> Result<(), UnsafeStop> {
-        match self.margin {
-            _ if self.is_spare => Ok(()),
-            None => Err(UnsafeStop::NoQuorum),
-            Some(_) => {
-                let all = self.set.as_ref().map(|set| set.all()).unwrap_or_default();
-                Err(UnsafeStop::NoMargin(self.names(all.without(self.working))))
-            }
+        self.is_spare.ok_or_else(|| self.unsafe_stop())
+    }
+
+    /// Checks that the other members would keep quorum if these running members stopped at once. That
+    /// leaves no time for a vote, so they count as crashed. `config` is this node's.
+    ///
+    /// # Errors
+    /// If this node has no quorum, or too few working voters would remain.
+    #[doc(hidden)]
+    pub fn check_stop_of(&self, members: &[NodeId], config: &Config) -> Result<(), UnsafeStop> {
+        if config.quorum == QuorumRule::None && config.split_brain == SplitBrain::Off {
+            return Ok(());
         }
+        let margin = self.margin.ok_or(UnsafeStop::NoQuorum)?;
+        let is_safe = match &self.set {
+            // The margin assumes the worst choice of voters, but these are known.
+            Some(set) if !matches!(config.quorum, QuorumRule::Static(_)) => {
+                let stopping = set.seats(|voter| members.contains(&voter.id()));
+                set.serves(self.working.without(stopping), config)
+            }
+            _ => members.len() <= margin,
+        };
+        is_safe.ok_or_else(|| self.unsafe_stop())
+    }
+
+    fn unsafe_stop(&self) -> UnsafeStop {
+        if self.margin.is_none() {
+            return UnsafeStop::NoQuorum;
+        }
+        let all = self.set.as_ref().map(|set| set.all()).unwrap_or_default();
+        UnsafeStop::NoMargin(self.names(all.without(self.working)))
     }
 
     /// Computes the margin of a side that has quorum. `has_heir`: the node is alone, or another member

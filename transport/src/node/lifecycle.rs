@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use convoke_core::Departure;
+use convoke_core::{Departure, NodeId};
 use futures_util::FutureExt as _;
 use tokio::time::timeout;
 
@@ -61,7 +61,18 @@ impl Node {
     /// # Errors
     /// If there is no such member, or none confirms it within `limit`.
     pub async fn confirm_replicated(&self, limit: Duration) -> Result<(), Unreplicated> {
-        self.0.started.services.confirm_replicated(limit).await
+        self.confirm_replicated_without(&[], limit).await
+    }
+
+    /// Like [`Node::confirm_replicated`], for a node that is to stop together with the `excluded` members.
+    #[doc(hidden)]
+    pub async fn confirm_replicated_without(
+        &self,
+        excluded: &[NodeId],
+        limit: Duration,
+    ) -> Result<(), Unreplicated> {
+        let services = &self.0.started.services;
+        services.confirm_replicated(excluded, limit).await
     }
 
     /// The first step of [`Node::shutdown`]. Prefer that, unless you have work to do between the two.

@@ -14,6 +14,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use convoke_core::NodeId;
 use convoke_core::services::{Lifecycle, Outstanding, Phase};
 use futures_util::FutureExt as _;
 use thiserror::Error;
@@ -134,15 +135,28 @@ impl Handle {
         }
     }
 
-    pub(crate) async fn confirm_replicated(&self, limit: Duration) -> Result<(), Unreplicated> {
-        self.hand_off(limit).await.1
+    pub(crate) async fn confirm_replicated(
+        &self,
+        excluded: &[NodeId],
+        limit: Duration,
+    ) -> Result<(), Unreplicated> {
+        let (status, result) = self.hand_off(excluded.to_vec(), limit).await;
+        // The handoff of a drain excludes nobody.
+        if status.is_draining() && !excluded.is_empty() {
+            return Err(Unreplicated::Stopped);
+        }
+        result
     }
 
     /// Returns the status at the end of a handoff, and its result.
-    async fn hand_off(&self, limit: Duration) -> (Status, Result<(), Unreplicated>) {
+    async fn hand_off(
+        &self,
+        excluded: Vec<NodeId>,
+        limit: Duration,
+    ) -> (Status, Result<(), Unreplicated>) {
         let mut _ticket = None;
         let handoff = async {
-            _ticket = Some(self.run(Task::hand_off).await);
+            _ticket = Some(self.run(move |task| task.hand_off(excluded)).await);
             self.wait_for(|status| !status.work.is_handing_off).await
         };
         let Ok(status) = timeout(limit, handoff).await else {
@@ -160,7 +174,7 @@ impl Handle {
     /// Hands this node's keys and events to a member before the node moves to another cluster. Returns
     /// false if it is left with [the only copy](Abandoned::has_only_copy) of a write, unless `is_forced`.
     pub(crate) async fn before_change(&self, is_forced: bool) -> bool {
-        let (status, result) = self.hand_off(CHANGE_WAIT).await;
+        let (status, result) = self.hand_off(Vec::new(), CHANGE_WAIT).await;
         let error = match result {
             Err(error @ Unreplicated::Timeout(_)) => error,
             Err(error @ Unreplicated::NoMember) if self.count_unreachable().await > 0 => error,

@@ -4,7 +4,7 @@
 //! membership driver for long, the task yields after every small batch. It works on a blocking
 //! thread once the state is so large that one pass over it would cause a noticeable delay.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
@@ -13,7 +13,7 @@ use convoke_core::services::{
     Key, KvChange, Lifecycle, Message, Now, Output, Payload, Phase, Query, QueryId, QueryReply,
     QueryUpdate, Rejected, Services, UserEvent,
 };
-use convoke_core::{ClusterId, Instant, NodeName, Uncertainty};
+use convoke_core::{ClusterId, Instant, NodeId, NodeName, Uncertainty};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::mpsc;
@@ -105,6 +105,8 @@ pub(super) struct Task {
     pub(super) witness: Option<NodeName>,
     /// Held by the callers that wait for a handoff.
     handoff: Weak<()>,
+    /// The members that do not count for any of those callers.
+    handoff_excludes: BTreeSet<NodeId>,
     overflow_log_due: Instant,
     /// The open queries. Each has the mark at which its first requests were queued.
     asking: BTreeMap<QueryId, (mpsc::UnboundedSender<QueryUpdate>, Mark)>,
@@ -136,6 +138,7 @@ impl Task {
             fetch: Fetch::default(),
             witness: None,
             handoff: Weak::new(),
+            handoff_excludes: BTreeSet::new(),
             overflow_log_due: Instant::ORIGIN,
             asking: BTreeMap::new(),
             replies: FuturesUnordered::new(),
@@ -280,10 +283,16 @@ impl Task {
     }
 
     /// Starts a handoff, which goes on until the returned ticket is dropped.
-    pub(super) fn hand_off(&mut self) -> Arc<()> {
+    pub(super) fn hand_off(&mut self, excluded: Vec<NodeId>) -> Arc<()> {
+        // Concurrent callers share one handoff, which must satisfy each of them.
+        if self.handoff.strong_count() == 0 {
+            self.handoff_excludes.clear();
+        }
+        self.handoff_excludes.extend(excluded);
         let ticket = self.handoff.upgrade().unwrap_or_default();
         self.handoff = Arc::downgrade(&ticket);
-        self.machine.hand_off(self.now());
+        let excluded = self.handoff_excludes.clone();
+        self.machine.hand_off_without(self.now(), excluded);
         self.publish();
         ticket
     }

@@ -4,7 +4,10 @@
 //! data, and leaves when nothing is outstanding. [`SoleCopy`](crate::services::sole_copy::SoleCopy) decides
 //! whether the data is safe.
 
+use std::collections::BTreeSet;
+
 use super::Services;
+use crate::model::name::NodeId;
 use crate::services::context::Now;
 use crate::services::handoff::Handoff;
 use crate::services::lifecycle::Outstanding;
@@ -33,11 +36,21 @@ impl Services {
     /// Asks another member to confirm that it holds all keys and events that this node holds now.
     /// [`Services::outstanding`] reports the progress.
     pub fn hand_off(&mut self, now: Now) {
+        self.hand_off_without(now, BTreeSet::new());
+    }
+
+    /// Like [`Services::hand_off`], but the `excluded` members do not count. A draining node excludes
+    /// nobody, because any copy is better than none.
+    #[doc(hidden)]
+    pub fn hand_off_without(&mut self, now: Now, excluded: BTreeSet<NodeId>) {
         self.cx.now = now;
         let writes = self.kv.version_vector();
         let events = self.events.active_heads(now.instant);
-        self.sole_copy
-            .begin_handoff(Handoff::new(writes, events, now.instant));
+        let mut handoff = Handoff::new(writes, events, now.instant);
+        if !self.cx.is_draining {
+            handoff.excluded = excluded;
+        }
+        self.sole_copy.begin_handoff(handoff);
     }
 
     /// Stops asking for a confirmation, unless the node is draining.

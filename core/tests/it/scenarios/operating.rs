@@ -242,9 +242,16 @@ fn the_margin_follows_the_rule_and_the_policy() {
             split_brain,
             ..Config::lan()
         };
-        let world = settled(8, 7, config);
+        let world = settled(8, 7, config.clone());
         assert_eq!(status(&world, 0).margin(), Some(margin), "{split_brain:?}");
         assert_eq!(status(&world, 0).check_stop(), Ok(()));
+        // The margin is that of the worst group, which under `keep-oldest` includes the oldest.
+        let ids: Vec<_> = world.nodes.iter().map(|it| it.name.id()).collect();
+        let may_stop = |group: &[_]| status(&world, 0).check_stop_of(group, &config).is_ok();
+        assert!(ids.windows(margin).all(may_stop));
+        assert!(!ids.windows(margin + 1).all(may_stop));
+        let has_larger_group = ids.windows(margin + 1).any(may_stop);
+        assert_eq!(has_larger_group, split_brain == SplitBrain::KeepOldest);
     }
 }
 

@@ -117,6 +117,20 @@ async fn a_drain_logs_and_counts_what_it_abandons() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_member_that_is_to_stop_too_confirms_no_copy() {
+    let (_cluster, nodes) = fleet(3, |_| ()).await;
+    nodes[0].kv().put("key", "").await.unwrap();
+    let ids: Vec<_> = nodes.iter().map(|it| it.name().id()).collect();
+    let without = |count| nodes[0].confirm_replicated_without(&ids[..count], TIMEOUT);
+    assert_eq!(without(3).await, Err(Unreplicated::NoMember));
+    assert_eq!(without(2).await, Ok(()));
+    // A concurrent question with fewer exclusions does not answer the stricter one.
+    let (strict, _) = tokio::join!(without(3), without(1));
+    assert_eq!(strict, Err(Unreplicated::NoMember));
+    assert_eq!(nodes[0].confirm_replicated(TIMEOUT).await, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_leave_hands_off_and_the_last_member_reports_that_it_has_the_only_copy() {
     let (_cluster, nodes) = fleet(2, |_| ()).await;
     for n in 0..50 {
