@@ -11,7 +11,7 @@ use wildmatch::WildMatch;
 use crate::config::Tag;
 
 /// A member must match one of the names, one of the states, and all of the tags. An empty list
-/// matches every member. Tags select serving members, and those that have stopped in one of the states.
+/// matches every member. Without states, tags are a lookup, and select only serving members.
 #[derive(Debug, Default)]
 pub(crate) struct Filter {
     pub(crate) names: Vec<NamePattern>,
@@ -44,7 +44,7 @@ impl Filter {
 
     fn matches(&self, member: &MemberView) -> bool {
         let has_state = self.states.contains(&member.state);
-        let is_eligible = member.is_serving() || (has_state && !member.state.is_running());
+        let is_eligible = has_state || member.is_serving();
         let has = |tag: &Tag| member.tags().get(&tag.key) == Some(&tag.value);
         (self.states.is_empty() || has_state)
             && (self.tags.is_empty() || (is_eligible && self.tags.iter().all(has)))

@@ -6,13 +6,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, bail};
 use convoke::identity::{GOSSIP_ALPN, RPC_ALPN, peer_name};
 use convoke::{Identity, Secret};
 use convoke_core::message::Rumor;
 use convoke_core::services::{Message, Now, Output, QueryReply, Services, ServicesConfig};
 use convoke_core::{Class, Contact, NodeName, Profile, codec};
-use quinn::{Connection, Endpoint, Incoming, RecvStream};
+use quinn::{Connection, Endpoint, Incoming, RecvStream, SendStream};
 
 use super::cluster::{self, Cluster, PORT, RPC_PORT};
 
@@ -20,6 +20,16 @@ use super::cluster::{self, Cluster, PORT, RPC_PORT};
 const COPIES: usize = 4;
 /// The first byte of the stream that carries the services' messages.
 const MESSAGE_STREAM: u8 = 0;
+/// The same for a call.
+const CALL_STREAM: u8 = 1;
+/// What a member's agent would answer to the calls of these names.
+const ANSWERS: [(&str, &str); 2] = [
+    (
+        "convoke:maintenance",
+        r#"{"Ok":{"maintenance":{"reason":"","since":""},"leading":[]}}"#,
+    ),
+    ("convoke:safe-to-stop", r#"{"Ok":[]}"#),
+];
 const POLL: Duration = Duration::from_millis(10);
 const PING_POLL: Duration = Duration::from_millis(1);
 const POLLS_PER_PING: u32 = 500;
@@ -152,7 +162,7 @@ impl Peers {
         };
         if protocol == RPC_ALPN {
             return self
-                .replicate(&connection, cluster::name_at(ip), &agent.name)
+                .serve_rpc(connection, cluster::name_at(ip), agent.name)
                 .await;
         }
         self.state().connections.push((ip, connection.clone()));
@@ -173,13 +183,38 @@ impl Peers {
         }
     }
 
-    /// Runs the services of one member, whose only peer is the agent, so that it confirms writes and answers
-    /// queries. An RPC ends the connection.
-    async fn replicate(
-        &self,
-        connection: &Connection,
+    /// Serves calls and the services' messages. Any other RPC gets an empty answer, which is an error.
+    async fn serve_rpc(
+        self,
+        connection: Connection,
         member: NodeName,
-        agent: &NodeName,
+        agent: NodeName,
+    ) -> anyhow::Result<()> {
+        loop {
+            let (output, mut input) = connection.accept_bi().await?;
+            let [kind] = read(&mut input).await?;
+            if kind == CALL_STREAM {
+                tokio::spawn(answer_call(input, output));
+            } else if kind == MESSAGE_STREAM {
+                let peers = self.clone();
+                tokio::spawn(peers.replicate(
+                    connection.clone(),
+                    input,
+                    member.clone(),
+                    agent.clone(),
+                ));
+            }
+        }
+    }
+
+    /// Runs the services of one member, whose only peer is the agent, so that it confirms writes and answers
+    /// queries.
+    async fn replicate(
+        self,
+        connection: Connection,
+        mut input: RecvStream,
+        member: NodeName,
+        agent: NodeName,
     ) -> anyhow::Result<()> {
         let began = Instant::now();
         let now = || Now {
@@ -189,14 +224,9 @@ impl Peers {
                 .unwrap_or_default()
                 .as_millis() as u64,
         };
-        let (_, mut input) = connection.accept_bi().await?;
-        ensure!(
-            read(&mut input).await? == [MESSAGE_STREAM],
-            "this is an RPC"
-        );
         let (mut output, _) = connection.open_bi().await?;
         output.write_all(&[MESSAGE_STREAM]).await?;
-        let peers = [&member, agent].map(|name| self.state().cluster.peer(name));
+        let peers = [&member, &agent].map(|name| self.state().cluster.peer(name));
         let seed = member.id().0 ^ connection.stable_id() as u64;
         let mut services = Services::new(ServicesConfig::default(), member, [], seed, now());
         services.set_peers(now(), peers.into_iter().flatten(), true);
@@ -204,7 +234,7 @@ impl Peers {
             let mut body = vec![0; u32::from_le_bytes(read(&mut input).await?) as usize];
             let cluster_id: [u8; 16] = read(&mut input).await?;
             input.read_exact(&mut body).await?;
-            services.handle_message(now(), agent, Message::decode(&body)?);
+            services.handle_message(now(), &agent, Message::decode(&body)?);
             services.handle_timeout(now());
             while let Some(next) = services.poll_output() {
                 if let Output::Send(_, message) = next {
@@ -236,6 +266,17 @@ impl State {
         let sent = running.filter(|(_, it)| it.send_datagram(packet.to_vec().into()).is_ok());
         sent.take(COPIES).for_each(drop);
     }
+}
+
+/// The response is `Done` with a payload of under 128 bytes, or else `NoHandler`.
+async fn answer_call(mut input: RecvStream, mut output: SendStream) -> anyhow::Result<()> {
+    let request = input.read_to_end(convoke::services::CALL_BYTES_MAX).await?;
+    let request = String::from_utf8_lossy(&request);
+    let response = match ANSWERS.iter().find(|(name, _)| request.contains(name)) {
+        Some((_, json)) => [&[0, json.len() as u8], json.as_bytes()].concat(),
+        None => vec![2],
+    };
+    Ok(output.write_all(&response).await?)
 }
 
 async fn read<const N: usize>(stream: &mut RecvStream) -> anyhow::Result<[u8; N]> {

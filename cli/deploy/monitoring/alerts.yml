@@ -24,8 +24,8 @@ groups:
             See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokenoquorum
 
-      # An agent omits the condition for a few silent workers. A few silent hosts in a large fleet with
-      # quorum do not count either, unless they include two of its few voters.
+      # An agent omits the condition for hosts in maintenance, and for a few silent workers. A few silent
+      # hosts in a large fleet with quorum do not count either, unless they include two of its few voters.
       - alert: ConvokePartition
         expr: |
           count by (job) (
@@ -93,15 +93,27 @@ groups:
             See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokehazard
 
+      # An agent knows which voters were in maintenance, also of those that have left and are no target.
+      # For a node that does not report that, the targets that are down stand in.
       - alert: ConvokeQuorumAtRisk
         expr: |
           count by (job) (
             convoke_quorum == 1
             and convoke_voters_unreachable > 0
             and 2 * (convoke_voters_unreachable + 1) >= convoke_voters
-            unless convoke_voters_unreachable <= on (job) group_left count by (job) (
-              up{job=~"convoke.*"} == 0 and on (job, instance) last_over_time(convoke_maintenance[30m]) == 1
-              unless on (job, instance) last_over_time(convoke_role{role="worker"}[30m]) == 1
+            unless (
+              convoke_voters_unreachable <= convoke_voters_unreachable_in_maintenance
+              unless (
+                min_over_time(convoke_voters_unreachable_in_maintenance[30m]) > 0
+                and convoke_voters_unreachable_in_maintenance offset 30m > 0
+              )
+            )
+            unless (
+              convoke_voters_unreachable <= on (job) group_left count by (job) (
+                up{job=~"convoke.*"} == 0 and on (job, instance) last_over_time(convoke_maintenance[30m]) == 1
+                unless on (job, instance) last_over_time(convoke_role{role="worker"}[30m]) == 1
+              )
+              unless convoke_voters_unreachable_in_maintenance
             )
             or convoke_quorum == 1 and convoke_voters_unwritable > 0 and convoke_quorum_margin == 0
           )
@@ -461,9 +473,11 @@ groups:
           runbook: cli/docs/runbook.md#convokecondition
 
       - alert: ConvokeNotice
-        expr: convoke_condition{severity="info"} == 1
+        expr: |
+          convoke_condition{severity="info"} == 1 unless convoke_condition{id="members_in_maintenance"}
+          or max by (job, id, severity) (convoke_condition{id="members_in_maintenance"} == 1)
         for: 1h
         labels: {severity: info}
         annotations:
-          summary: "{{ $labels.instance }} has reported {{ $labels.id }} for an hour"
+          summary: "{{ or $labels.instance $labels.job }} has reported {{ $labels.id }} for an hour"
           runbook: cli/docs/runbook.md#convokenotice

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Arg, Args};
 
-use super::{Command, SecretCommand};
+use super::{Command, MemberArg, SecretCommand};
 use crate::config::{Tag, cli_duration};
 use crate::exit::{Code, Exit};
 
@@ -72,6 +72,9 @@ pub(crate) struct HealthArgs {
     /// Check that the other members would keep quorum and all data if the node stopped now
     #[arg(long, conflicts_with_all = ["ready", "live"])]
     pub(crate) safe_to_stop: bool,
+    /// With --safe-to-stop, check a stop of these members together, instead of this node
+    #[arg(value_name = "NODE", requires = "safe_to_stop", conflicts_with_all = ["ready", "live", "serving"])]
+    pub(crate) members: Vec<MemberArg>,
     /// Check that the node is ready, is not in maintenance, and that all its checks pass
     #[arg(long, conflicts_with_all = ["ready", "live", "safe_to_stop"])]
     pub(crate) serving: bool,
@@ -81,6 +84,9 @@ pub(crate) struct HealthArgs {
     /// Retry for up to T, such as 30s, even if the node has not started yet; for readiness, also wait until `run` has had time to restore its tags
     #[arg(long, value_name = "T", value_parser = cli_duration)]
     pub(crate) wait: Option<Duration>,
+    /// Print JSON, also if the check fails
+    #[arg(long)]
+    pub(crate) json: bool,
 }
 
 #[derive(Clone, Debug, Args)]

@@ -140,9 +140,16 @@ fn members(cli: &Cli) -> Vec<String> {
         Command::Cluster(ClusterCommand::ForceLeave { targets, .. }) => {
             targets.iter().filter_map(of_member).collect()
         }
-        Command::Cluster(ClusterCommand::Join { targets }) => {
+        Command::Cluster(ClusterCommand::Join { targets, .. }) => {
             targets.iter().filter_map(of_target).collect()
         }
+        Command::Maintenance(command) => command
+            .target()
+            .members
+            .iter()
+            .filter_map(of_member)
+            .collect(),
+        Command::Health(args) => args.members.iter().filter_map(of_member).collect(),
         Command::Diagnose(args) => args.target.iter().filter_map(of_target).collect(),
         _ => Vec::new(),
     }

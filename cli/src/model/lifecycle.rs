@@ -24,6 +24,21 @@ pub(crate) struct Lifecycle {
     pub(crate) keys_expected: Option<usize>,
 }
 
+/// The body of `POST /v1/cluster/safe-to-stop`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct StopCheckRequest {
+    /// The members that are to stop together.
+    pub(crate) nodes: Vec<String>,
+}
+
+/// Its response, if they may.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct StopCheck {
+    /// What could keep one of them from returning.
+    pub(crate) warnings: Vec<String>,
+}
+
 impl Lifecycle {
     pub(crate) fn of(node: &Node) -> Self {
         let lifecycle = node.lifecycle();

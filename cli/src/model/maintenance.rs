@@ -1,14 +1,15 @@
-//! Maintenance of the local node.
+//! Maintenance of the local node, and of other members.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
-use convoke::Node;
 use convoke::elections::ElectionName;
 use convoke::ports::declared;
+use convoke::{Node, NodeName};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::problem::Problem;
 use super::rfc3339;
 
 /// Why and since when the node is in maintenance.
@@ -29,6 +30,33 @@ pub(crate) struct MaintenanceRequest {
     pub(crate) reason: Option<String>,
 }
 
+/// The body of `POST /v1/cluster/maintenance`. It needs either `nodes` or `tags`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct MembersMaintenanceRequest {
+    pub(crate) enabled: bool,
+    /// At most 256 bytes; only with `enabled`.
+    #[serde(default)]
+    pub(crate) reason: Option<String>,
+    /// The names of the members.
+    #[serde(default)]
+    pub(crate) nodes: Vec<String>,
+    /// Each as `KEY=VALUE`. Selects the members that have all of them, in any state.
+    #[serde(default)]
+    pub(crate) tags: Vec<String>,
+}
+
+/// The result for one member. It has either `state` or `problem`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct MaintenanceOutcome {
+    #[schema(value_type = String)]
+    pub(crate) node: NodeName,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) state: Option<MaintenanceState>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) problem: Option<Problem>,
+}
+
 /// The response of `/v1/maintenance`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct MaintenanceState {
@@ -37,7 +65,7 @@ pub(crate) struct MaintenanceState {
     /// The elections that the node leads, or whose work may still run there. In maintenance, their
     /// leaders are still handing over.
     pub(crate) leading: Vec<String>,
-    /// The tags, as `KEY=VALUE`, that this request has withdrawn and that no other running member has.
+    /// The tags, as `KEY=VALUE`, that this request has withdrawn and that no member in service has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) last_tags: Vec<String>,
 }

@@ -24,6 +24,7 @@ use axum::response::{IntoResponse as _, Response};
 use convoke::Warning;
 use convoke::shortage::Shortage;
 use futures_util::TryStreamExt as _;
+use serde::{Deserialize, Serialize};
 use strum::VariantArray;
 
 use crate::config::http::{HostName, Http};
@@ -43,6 +44,8 @@ pub(super) const PROXY_HEADERS: [&str; 6] = [
 /// after a CORS preflight, which always fails here. So this header proves a same-origin request,
 /// even behind a proxy that replaces `Host`.
 const SAME_ORIGIN_HEADER: &str = "x-convoke-dashboard";
+/// Tells the dashboard that its commands need another token. No other client gets it.
+const NOT_OPERATOR_HEADER: &str = "x-convoke-not-operator";
 const TOKEN_KEYS: [&str; 3] = [
     "http.token_file",
     "http.read_token_file",
@@ -82,7 +85,7 @@ impl Caller {
 }
 
 /// The other end of a connection, according to the system. Behind a proxy, that is the proxy.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) enum Source {
     User(Option<u32>),
     Address(SocketAddr),
@@ -306,7 +309,12 @@ pub(super) async fn authorize(
     let caller = policy.admit(connection, &head).await?;
     let token = head.headers.get(header::AUTHORIZATION).and_then(bearer);
     head.extensions.insert(caller);
-    let response = next.run(Request::from_parts(head, body)).await;
+    let is_dashboard = head.headers.contains_key(SAME_ORIGIN_HEADER);
+    let mut response = next.run(Request::from_parts(head, body)).await;
+    if is_dashboard && !caller.role.is_operator() {
+        let headers = response.headers_mut();
+        headers.insert(NOT_OPERATOR_HEADER, HeaderValue::from_static("1"));
+    }
     let is_streamed = response.body().size_hint().exact().is_none();
     Ok(match token.filter(|_| is_streamed) {
         Some(token) => response.map(|body| while_accepted(body, policy, token, caller.role)),

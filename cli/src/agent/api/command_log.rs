@@ -1,6 +1,6 @@
 //! Logs each command of an operator in one line: its action, targets, result and caller.
 //!
-//! The line has only names and numbers that have been parsed, and the types of problems. Headers, query strings and
+//! The line has only names, tags and numbers that have been parsed, and the types of problems. Headers, query strings and
 //! free text stay out, because they can hold a token.
 
 use std::collections::BTreeMap;
@@ -18,8 +18,9 @@ use serde::de::DeserializeOwned;
 use super::access::{Caller, Source};
 use super::handlers::{elections, removals};
 use super::service::Service;
+use crate::config::Tag;
 use crate::model::credentials::RotateRequest;
-use crate::model::maintenance::MaintenanceRequest;
+use crate::model::maintenance::{MaintenanceRequest, MembersMaintenanceRequest};
 use crate::model::problem::Problem;
 use crate::model::{
     DiscoveryAction, DiscoveryRequest, Done, NodeRequest, RemovalOutcome, RemovalsRequest,
@@ -45,6 +46,7 @@ pub(super) async fn record(
         action,
         targets,
         caller: caller.source,
+        via: None,
         result: None,
     };
     // A change continues if its client hangs up, so the wait for its result must continue too.
@@ -59,12 +61,35 @@ pub(super) async fn record(
     })
 }
 
+/// Logs a change of this node's maintenance, which `caller` has requested at the member `via`.
+pub(super) async fn record_maintenance<T>(
+    service: &Service,
+    is_enabled: bool,
+    caller: Source,
+    via: NodeName,
+    change: impl Future<Output = Result<T, Problem>>,
+) -> Result<T, Problem> {
+    let line = Line {
+        node: service.node.name().clone(),
+        action: maintenance(is_enabled),
+        targets: service.node.name().to_string(),
+        caller,
+        via: Some(via),
+        result: None,
+    };
+    let result = change.await;
+    line.finish(outcome(None, result.as_ref().err()).to_owned());
+    result
+}
+
 /// Written when it is dropped, so that a command is also logged if the agent stops before it ends.
 struct Line {
     node: NodeName,
     action: &'static str,
     targets: String,
     caller: Source,
+    /// The member that has passed the command on.
+    via: Option<NodeName>,
     result: Option<String>,
 }
 
@@ -81,10 +106,12 @@ impl Drop for Line {
             action,
             targets,
             caller,
+            via,
             result,
         } = &*self;
+        let via = via.as_ref().map(tracing::field::display);
         let result = result.as_deref().unwrap_or("interrupted");
-        tracing::info!(%node, action, targets, result, %caller, "operator command");
+        tracing::info!(%node, action, targets, result, %caller, via, "operator command");
     }
 }
 
@@ -104,10 +131,17 @@ fn command(service: &Service, uri: &Uri, body: &[u8]) -> Option<(&'static str, S
             DiscoveryAction::Disable => "discovery disable",
             DiscoveryAction::Run => "discovery run",
         }),
-        "maintenance" if parse::<MaintenanceRequest>(body)?.enabled => {
-            on_this_node("maintenance enable")
+        "maintenance" => on_this_node(maintenance(parse::<MaintenanceRequest>(body)?.enabled)),
+        "cluster/maintenance" => {
+            let request: MembersMaintenanceRequest = parse(body)?;
+            let tag = |text: &String| {
+                let Tag { key, value } = text.parse().ok()?;
+                Some(format!("{key}={value}"))
+            };
+            let mut targets = names(&request.nodes)?;
+            targets.extend(request.tags.iter().filter_map(tag));
+            (!targets.is_empty()).then(|| (maintenance(request.enabled), targets.join(", ")))
         }
-        "maintenance" => on_this_node("maintenance disable"),
         "secret/rotate" => {
             let is_forced = parse::<RotateRequest>(body)?.force;
             let action = if is_forced {
@@ -130,11 +164,21 @@ fn command(service: &Service, uri: &Uri, body: &[u8]) -> Option<(&'static str, S
     }
 }
 
+fn maintenance(is_enabled: bool) -> &'static str {
+    if is_enabled {
+        "maintenance enable"
+    } else {
+        "maintenance disable"
+    }
+}
+
+fn names(words: &[String]) -> Option<Vec<String>> {
+    let name = |word: &String| Some(local_name(word).ok()?.to_string());
+    words.iter().map(name).collect()
+}
+
 fn removal(uri: &Uri, words: &[String]) -> Option<(&'static str, String)> {
-    let names = words
-        .iter()
-        .map(|word| Some(local_name(word).ok()?.to_string()));
-    let names: Vec<_> = names.collect::<Option<_>>()?;
+    let names = names(words)?;
     let action = if removals::is_asserted(uri).ok()? {
         "force-leave --without-quorum"
     } else {
@@ -147,6 +191,7 @@ fn result(status: StatusCode, body: &[u8]) -> String {
     if status == StatusCode::ACCEPTED {
         "accepted".to_owned()
     } else if let Some(outcomes) = parse::<Vec<RemovalOutcome>>(body) {
+        // The outcomes of a maintenance command have the same `node` and `problem`.
         removal_results(&outcomes)
     } else {
         outcome(parse(body).as_ref(), parse(body).as_ref()).to_owned()

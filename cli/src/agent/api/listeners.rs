@@ -9,7 +9,7 @@ use super::connections::Server;
 use super::control::ControlSocket;
 use super::service::{Parts, Service};
 use super::tcp::Endpoint;
-use super::{peer_reports, report};
+use super::{handlers, members_in_maintenance, peer_reports, report};
 use crate::agent::conditions::Warnings;
 use crate::config::http::Http;
 use crate::host::paths::Places;
@@ -53,6 +53,9 @@ impl Api {
         servers.extend(tcp.map(|tcp| tcp.serve(service.clone(), Router::new())));
         servers.push(control.serve(service.clone()));
         peer_reports::serve(&service);
+        handlers::cluster_maintenance::serve(&service);
+        handlers::safe_to_stop::serve(&service);
+        members_in_maintenance::follow(&service);
         Ok(Self {
             service,
             socket,

@@ -7,8 +7,9 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 use utoipa::openapi::{Content, Ref, RefOr, Response};
 
 use super::handlers::{
-    cluster, credentials, elections, events, holds, instances, kv, maintenance, measure, members,
-    messaging, monitoring, node, probes, removals, tags,
+    cluster, cluster_maintenance, credentials, elections, events, holds, instances, kv,
+    maintenance, measure, members, messaging, monitoring, node, probes, removals, safe_to_stop,
+    tags,
 };
 use crate::model::problem::{self, Problem};
 
@@ -37,6 +38,7 @@ const COMMON_ERRORS: [(&str, &str); 4] = [
         cluster::fingerprints,
         cluster::join,
         cluster::leave,
+        cluster_maintenance::set_members_maintenance,
         credentials::credentials,
         credentials::rotate,
         credentials::rotation,
@@ -78,9 +80,10 @@ const COMMON_ERRORS: [(&str, &str); 4] = [
         node::stop,
         probes::live,
         probes::ready,
-        probes::safe_to_stop,
         removals::force_leave,
         removals::remove_members,
+        safe_to_stop::safe_to_stop,
+        safe_to_stop::safe_to_stop_together,
         tags::list_tags,
         tags::owners,
         tags::update_tags,

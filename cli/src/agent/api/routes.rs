@@ -13,8 +13,9 @@ use axum::routing::{get, post};
 
 use super::access::{PROXY_HEADERS, Policy, authorize, withhold_reason};
 use super::handlers::{
-    cluster, credentials, elections, events, holds, instances, kv, maintenance, measure, members,
-    messaging, monitoring, node, probes, removals, tags,
+    cluster, cluster_maintenance, credentials, elections, events, holds, instances, kv,
+    maintenance, measure, members, messaging, monitoring, node, probes, removals, safe_to_stop,
+    tags,
 };
 use super::service::Service;
 use super::{command_log, limits, obstacle, openapi, unsupported};
@@ -55,7 +56,7 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .route("/v1/openapi.json", get(openapi::openapi))
         .route("/v1/status", get(node::status))
         .route("/v1/node", get(node::node))
-        .route("/v1/safe-to-stop", get(probes::safe_to_stop))
+        .route("/v1/safe-to-stop", get(safe_to_stop::safe_to_stop))
         .route("/v1/stop", post(node::stop))
         .route("/v1/members", get(members::members))
         .route("/v1/members/{name}", get(members::member))
@@ -110,6 +111,14 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .route("/v1/cluster/leave", post(cluster::leave))
         .route("/v1/cluster/force-leave", post(removals::force_leave))
         .route("/v1/cluster/removals", post(removals::remove_members))
+        .route(
+            "/v1/cluster/maintenance",
+            post(cluster_maintenance::set_members_maintenance),
+        )
+        .route(
+            "/v1/cluster/safe-to-stop",
+            post(safe_to_stop::safe_to_stop_together),
+        )
         .route("/v1/cluster/discovery", post(cluster::discovery))
         .route_layer(map_response_with_state(service.clone(), obstacle::explain))
         .route_layer(from_fn_with_state(service.clone(), command_log::record))

@@ -9,6 +9,7 @@ use tokio::sync::{Notify, watch};
 use super::campaigns::Campaigns;
 use super::http_addresses::HttpAddresses;
 use super::limits::StreamLimits;
+use super::members_in_maintenance::MembersInMaintenance;
 use super::tls::Tls;
 use crate::agent::conditions::{Setup, Warnings};
 use crate::agent::discovery::Discovery;
@@ -39,6 +40,7 @@ pub(crate) struct Service {
     pub(super) held_queries: Arc<HeldQueries>,
     pub(super) campaigns: Campaigns,
     pub(super) holders: Holders,
+    pub(super) in_maintenance: MembersInMaintenance,
     pub(super) setup: Setup,
     pub(super) warnings: Warnings,
     stop: Arc<Notify>,
@@ -75,6 +77,7 @@ impl Service {
             tls,
             warnings,
             http_addresses: Arc::default(),
+            in_maintenance: MembersInMaintenance::default(),
             streams: StreamLimits::default(),
             rotation: watch::Sender::default(),
             held_queries: Arc::default(),

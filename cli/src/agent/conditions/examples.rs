@@ -183,6 +183,12 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         Kind::Maintenance => {
             status.maintenance = parse(json!({"reason": "new disk", "since": SINCE}));
         }
+        Kind::MembersInMaintenance => {
+            facts.in_maintenance.insert(peer.id());
+            facts
+                .stopped_in_maintenance
+                .push((peer, "new switch".into()));
+        }
         Kind::Synchronizing => {
             status.lifecycle = phase("synchronizing", "fetching the cluster's keys");
             status.lifecycle.keys_received = 1;

@@ -49,6 +49,7 @@ pub(crate) enum Kind {
     InstanceTagsLeftOut,
     StartupWarning,
     Maintenance,
+    MembersInMaintenance,
     Synchronizing,
     Stopping,
     PemBlockUnused,
@@ -100,6 +101,7 @@ const CATALOGUE: &[(Kind, &str, Severity, &str)] = &[
     (Kind::InstanceTagsLeftOut, "instance_tags_left_out", Severity::Warning, "Instances cannot be told apart"),
     (Kind::StartupWarning, "startup_warning", Severity::Warning, "A warning from this node's start"),
     (Kind::Maintenance, "maintenance", Severity::Info, "This node is in maintenance"),
+    (Kind::MembersInMaintenance, "members_in_maintenance", Severity::Info, "Members in maintenance are not running"),
     (Kind::Synchronizing, "synchronizing", Severity::Info, "This node is synchronizing"),
     (Kind::Stopping, "stopping", Severity::Info, "This node is stopping"),
     (Kind::PemBlockUnused, "pem_block_unused", Severity::Info, "A credential file has unused content"),
@@ -255,6 +257,10 @@ impl Kind {
             Self::Maintenance => {
                 "It holds no tags and leads no election until you run `convoke maintenance \
                  disable`"
+            }
+            Self::MembersInMaintenance => {
+                "When the work is done, start them, and end their maintenance. Remove a host that \
+                 will not return"
             }
             Self::Synchronizing => "Wait: the node is ready once it has the keys",
             Self::Stopping => "Wait: the process exits when its work is done",

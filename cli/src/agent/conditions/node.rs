@@ -32,6 +32,23 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
     all
 }
 
+/// What could keep the node from returning after a stop, according to the conditions in its status.
+pub(crate) fn restart_warnings(status: &Status) -> Vec<String> {
+    let name = &status.local;
+    let warning = |condition: &Condition| {
+        let reason = &condition.message;
+        match Kind::named(&condition.id)? {
+            Kind::ReloadRefused => Some(format!("{name} would not start again: {reason}")),
+            Kind::CredentialsNotReloading => {
+                Some(format!("{name} may not rejoin after a restart: {reason}"))
+            }
+            Kind::HostRenamed => Some(format!("{reason}. {}", condition.remedy)),
+            _ => None,
+        }
+    };
+    status.conditions.iter().filter_map(warning).collect()
+}
+
 fn health(health: &Health, facts: &Facts) -> Vec<Condition> {
     let (late, dropped) = (health.timer_lateness_ms, health.log_lines_dropped);
     let condition = |kind: Kind, text: &str, fault: Option<&Fault>| {

@@ -1,8 +1,9 @@
 //! What the conditions need to know about the agent's configuration and its host.
 
 use std::path::Path;
+use std::sync::Arc;
 
-use convoke::Node;
+use convoke::{EngineConfig, Node};
 use convoke_core::config::QuorumRule;
 use tokio::sync::watch;
 
@@ -17,6 +18,7 @@ pub(crate) struct Setup {
     pub(crate) outgrown: Outgrown,
     pub(crate) is_autoheal_off: bool,
     pub(crate) quorum_rule: Option<QuorumRule>,
+    pub(crate) engine: Arc<EngineConfig>,
     pub(crate) next_start: NextStart,
     pub(crate) unused_directories: UnusedDirectories,
 }
@@ -36,6 +38,7 @@ impl Setup {
             expected,
             is_autoheal_off: !settings.engine.autoheal,
             quorum_rule: Some(quorum_rule),
+            engine: settings.engine().into(),
             next_start,
             unused_directories,
         }

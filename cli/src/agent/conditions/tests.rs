@@ -226,10 +226,10 @@ fn a_stated_size_that_the_cluster_has_outgrown_excuses_no_absent_member() {
 /// A side with quorum that misses these many workers, and the `others`.
 fn cut_off(workers: usize, others: &[&str]) -> (Status, Facts) {
     let (mut status, mut facts) = cause(Kind::Partition);
-    facts.failed_workers = (0..workers)
+    let mut lost: Vec<NodeName> = (0..workers)
         .map(|n| format!("b{n:03}@h").parse().unwrap())
         .collect();
-    let mut lost = facts.failed_workers.clone();
+    facts.failed_workers = lost.iter().map(NodeName::id).collect();
     lost.extend(others.iter().map(|name| name.parse::<NodeName>().unwrap()));
     status.stopped_nodes.clone_from(&lost);
     status.cluster.partition.as_mut().unwrap().unreachable = lost;
@@ -275,6 +275,67 @@ fn the_last_member_of_a_cut_is_a_failure_at_a_node_that_serves() {
         exception(&mut status);
         let ids = ids(&status, &facts);
         assert!(ids.iter().any(|id| id == "partition"), "{ids:?}");
+    }
+}
+
+/// A side with quorum that misses these members, of which the first `planned` were in maintenance.
+fn switched_off(planned: usize, lost: &[&str]) -> (Status, Facts) {
+    let (status, mut facts) = cut_off(0, lost);
+    for name in &status.stopped_nodes[..planned] {
+        facts.in_maintenance.insert(name.id());
+        facts
+            .stopped_in_maintenance
+            .push((name.clone(), "new switch".into()));
+    }
+    (status, facts)
+}
+
+#[test]
+fn hosts_that_were_in_maintenance_are_no_loss_but_hide_no_other() {
+    let lost = ["c@h", "d@h", "e@h", "f@h"];
+    let (status, facts) = switched_off(4, &lost);
+    assert_eq!(ids(&status, &facts), ["members_in_maintenance"]);
+    assert_eq!(list(&status, &facts)[0].details, ["reason: new switch"]);
+
+    let (status, mut facts) = switched_off(3, &lost);
+    facts.stopped_in_maintenance[0].1.clear();
+    let conditions = list(&status, &facts);
+    assert_eq!(conditions[0].message, "declared failed: f@h");
+    assert_eq!(conditions[1].details, ["reason of d@h, e@h: new switch"]);
+
+    let (status, facts) = switched_off(2, &lost);
+    assert_eq!(ids(&status, &facts)[0], "partition");
+}
+
+#[test]
+fn maintenance_explains_a_partition_only_on_a_side_with_a_majority() {
+    let is_partition = |change: fn(&mut Status, &mut Facts)| {
+        let (mut status, mut facts) = switched_off(2, &["c@h", "d@h"]);
+        change(&mut status, &mut facts);
+        ids(&status, &facts).contains(&"partition".into())
+    };
+    assert!(is_partition(|status, _| status.cluster.quorum = false));
+    assert!(is_partition(
+        |status, _| status.cluster.down = cause(Kind::Downed).0.cluster.down
+    ));
+    assert!(is_partition(|status, _| {
+        status.cluster.partition.as_mut().unwrap().kind = PartitionKind::OneWay.into();
+    }));
+    assert!(!is_partition(|status, facts| {
+        status.cluster.quorum = false;
+        facts.wait = Some(NoQuorum::Overloaded);
+    }));
+}
+
+#[test]
+fn a_partial_sort_shows_the_same_names_as_a_full_one() {
+    for count in [0, 8, 9, 100] {
+        let name = |n| format!("n{}@h", n * 37 % 101).parse().unwrap();
+        let mut names: Vec<NodeName> = (0..count).map(name).collect();
+        sort_named(&mut names);
+        let shown = name_some(&names);
+        names.sort_unstable();
+        assert_eq!(shown, name_some(&names));
     }
 }
 

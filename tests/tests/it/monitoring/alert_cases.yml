@@ -386,7 +386,32 @@ tests:
           - {labels: '{alertname="ConvokeQuorumAtRisk"}', value: 1}
           - {labels: '{alertname="ConvokeMembersFailed"}', value: 1}
           - {labels: '{alertname="ConvokeTargetDown"}', value: 1}
-  # While that host is off, another one crashes.
+  # A voter in maintenance shuts down. It keeps its seat but is no target, and has half an hour too.
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_quorum{job="convoke", instance="a"}', values: '1x40'}
+      - {series: 'convoke_voters{job="convoke", instance="a"}', values: '3x40'}
+      - {series: 'convoke_voters_unreachable{job="convoke", instance="a"}', values: '0x1 1x38'}
+      - {series: 'convoke_voters_unreachable_in_maintenance{job="convoke", instance="a"}', values: '0x1 1x38'}
+    promql_expr_test:
+      - {<<: *ever, eval_time: 30m}
+      - {<<: *firing, eval_time: 35m, exp_samples: [{labels: '{alertname="ConvokeQuorumAtRisk"}', value: 1}]}
+  # Neither that voter nor a removed host that was in maintenance hides the loss of another.
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_quorum{job="convoke", instance="a"}', values: '1x5'}
+      - {series: 'convoke_voters{job="convoke", instance="a"}', values: '5x5'}
+      - {series: 'convoke_voters_unreachable{job="convoke", instance="a"}', values: '2x5'}
+      - {series: 'convoke_voters_unreachable_in_maintenance{job="convoke", instance="a"}', values: '1x5'}
+      - {series: 'up{job="convoke", instance="b"}', values: '1 0x4'}
+      - {series: 'convoke_maintenance{job="convoke", instance="b"}', values: '1 stale'}
+      - {series: 'up{job="convoke", instance="c"}', values: '1 0x4'}
+      - {series: 'convoke_maintenance{job="convoke", instance="c"}', values: '1 stale'}
+    promql_expr_test:
+      - {<<: *firing, eval_time: 4m, exp_samples: [{labels: '{alertname="ConvokeQuorumAtRisk"}', value: 1}]}
+  # While a host in maintenance is off, another one crashes.
   - interval: 1m
     input_series:
       - *up

@@ -140,6 +140,58 @@ fn a_released_member_relays_the_word_and_still_fetches_that_members_keys() {
     observer.join(&released.name);
     wait_for_word(&observer, &resting, Some("maintenance"));
     wait_for_word(&released, &resting, Some("maintenance"));
+
+    // It takes no command from another member, and is named.
+    wait_for_word(&observer, &released, None);
+    eventually("only the released member refuses", || {
+        let run = observer.convoke(&["maintenance", "disable", &released.name, &resting.name]);
+        let is_named = run
+            .stderr
+            .contains(&format!("{}: it runs 0.3.0", released.name));
+        let is_done = run.stdout == format!("{} is in service.\n", resting.name);
+        (run.code == Some(1) && is_named && is_done).ok_or(format!("{run:?}"))
+    });
+}
+
+#[test]
+fn a_host_that_stops_in_maintenance_shows_it_after_it_is_reaped_and_until_it_is_removed() {
+    let fleet = Fleet::new();
+    let launch = |n| fleet.launch(n).env("CONVOKE_CLUSTER_AUTOCLEAN", "3s");
+    let tagged = launch(2).args(&["--tag", "rack=r4", "--tag", "web_port=8080"]);
+    let mut nodes = Node::start_all([launch(1), tagged].into_iter());
+    Node::form_cluster(&nodes);
+    let name = nodes[1].name.clone();
+    let enable = [
+        "maintenance",
+        "enable",
+        "--tag",
+        "rack=r4",
+        "--reason",
+        "new disk",
+        "--json",
+    ];
+    let enabled = nodes[0].convoke(&enable);
+    (enabled.expect_code(0)).expect_complaint(&["no member in service has web_port=8080"]);
+    assert_eq!(enabled.stdout.parse::<Value>().unwrap()[0]["node"], name);
+    wait_for_word(&nodes[0], &nodes[1], Some("maintenance"));
+    let listed = |more: &[&str]| {
+        let members = nodes[0].convoke(&[&["members", "--tag", "rack=r4"], more].concat());
+        members.stdout.contains(&name)
+    };
+    assert!(listed(&["--state", "alive,suspect"]) && !listed(&[]));
+
+    nodes[1].terminate();
+    let peer = &nodes[0];
+    eventually("it is reaped", || {
+        (peer.status()?.members.len() == 1).ok_or_else(String::new)
+    });
+    peer.wait_for_status_line(&["members_in_maintenance", &name]);
+    peer.wait_for_status_line(&["reason: new disk"]);
+    let disabled = peer.convoke(&["maintenance", "disable", "--tag", "rack=r4"]);
+    disabled.expect_code(1).expect_complaint(&[&name]);
+    (peer.convoke(&["cluster", "force-leave", &name])).expect_code(0);
+    let series = r#"convoke_condition{id="members_in_maintenance",severity="info"}"#;
+    peer.wait_for_metric(series, 0..=0);
 }
 
 #[test]

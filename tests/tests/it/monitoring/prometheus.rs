@@ -52,17 +52,21 @@ impl Prometheus {
         }
     }
 
+    /// The series that a query returns now.
+    pub(crate) fn query(&self, query: &str) -> Result<Vec<Value>, String> {
+        let url = format!("http://{ADDRESS}/api/v1/query");
+        let form = format!("query={query}");
+        let body = curl(&self.host, &[&url, "--data-urlencode", &form])?;
+        let answer: Value = serde_json::from_str(&body).expect("Prometheus answers in JSON");
+        answer["data"]["result"].as_array().cloned().ok_or(body)
+    }
+
     /// Waits until the query returns at least one series.
     pub(crate) fn wait_for(&self, query: &str) {
-        let (url, form) = (
-            format!("http://{ADDRESS}/api/v1/query"),
-            format!("query={query}"),
-        );
         eventually(query, || {
-            let body = curl(&self.host, &[&url, "--data-urlencode", &form])?;
-            let answer: Value = serde_json::from_str(&body).expect("Prometheus answers in JSON");
-            let value = answer["data"]["result"][0]["value"][1].as_str();
-            value.filter(|value| *value != "NaN").map(drop).ok_or(body)
+            let series = self.query(query)?;
+            let has_value = series.first().is_some_and(|it| it["value"][1] != "NaN");
+            has_value.ok_or(format!("{series:?}"))
         });
     }
 }

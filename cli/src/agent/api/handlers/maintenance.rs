@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use convoke::ServiceError;
+use convoke::services::Rejected;
+use convoke::{Maintenance, ServiceError};
 use tokio::time::{sleep, timeout};
 
 use super::Answer;
@@ -15,7 +16,7 @@ use crate::model::problem::Problem;
 
 /// How long a response waits for the leaders. It exceeds the default drain timeout, and is below
 /// the commands' limit for a request.
-const HANDOVER_WAIT: Duration = Duration::from_secs(20);
+pub(super) const HANDOVER_WAIT: Duration = Duration::from_secs(20);
 /// How often that wait looks at the leaders that remain.
 const HANDOVER_POLL: Duration = Duration::from_millis(20);
 
@@ -42,27 +43,47 @@ pub(in crate::agent::api) async fn set_maintenance(
     State(service): State<Service>,
     Body(request): Body<MaintenanceRequest>,
 ) -> Answer<MaintenanceState> {
-    let last_tags = match (request.enabled, request.reason) {
-        (true, reason) => {
-            let last_tags = last_tags(&service.node);
-            let enabled = enable(&service, reason.unwrap_or_default());
-            // After a timeout, the response names the leaders that remain.
-            timeout(HANDOVER_WAIT, enabled).await.unwrap_or(Ok(()))?;
-            last_tags
+    let reason = wanted_reason(request.enabled, request.reason)?;
+    change(&service, reason).await.map(Json)
+}
+
+/// The reason of the maintenance that a request enables, or `None` if it disables it.
+pub(super) fn wanted_reason(
+    enabled: bool,
+    reason: Option<String>,
+) -> Result<Option<String>, Problem> {
+    if !enabled && reason.is_some() {
+        return Err(Problem::malformed("a reason needs \"enabled\": true"));
+    }
+    let bytes = reason.as_ref().map_or(0, String::len);
+    let limit = Maintenance::REASON_BYTES_MAX;
+    if bytes > limit {
+        let what = "reason";
+        return Err(Rejected::TooLarge { what, bytes, limit }.into());
+    }
+    Ok(enabled.then(|| reason.unwrap_or_default()))
+}
+
+/// Enables this node's maintenance for a reason, or with `None` disables it.
+pub(super) async fn change(
+    service: &Service,
+    reason: Option<String>,
+) -> Result<MaintenanceState, Problem> {
+    let Some(reason) = reason else {
+        if service.node.maintenance().is_some() {
+            service.holders.end_grace();
         }
-        (false, None) => {
-            if service.node.maintenance().is_some() {
-                service.holders.end_grace();
-            }
-            service.node.disable_maintenance().await?;
-            Vec::new()
-        }
-        (false, Some(_)) => return Err(Problem::malformed("a reason needs \"enabled\": true")),
+        service.node.disable_maintenance().await?;
+        return Ok(state(service));
     };
-    Ok(Json(MaintenanceState {
+    let last_tags = last_tags(&service.node);
+    // After a timeout, the response names the leaders that remain.
+    let enabled = timeout(HANDOVER_WAIT, enable(service, reason)).await;
+    enabled.unwrap_or(Ok(()))?;
+    Ok(MaintenanceState {
         last_tags,
-        ..state(&service)
-    }))
+        ..state(service)
+    })
 }
 
 /// After its drain timeout the node only stops renewing a lease, and the work goes on until that expires.

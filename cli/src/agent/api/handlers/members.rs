@@ -51,7 +51,7 @@ impl<I: Iterator<Item = ListedMember> + Clone> Serialize for Array<I> {
     params(
         ("name" = Option<Vec<String>>, Query, description = "Name or host, with the wildcards `*` and `?`; any must match"),
         ("state" = Option<Vec<String>>, Query, description = "`alive`, `suspect`, `failed` or `left`; any must match"),
-        ("tag" = Option<Vec<String>>, Query, description = "`key=value`; all must match. Running members are then listed only if they serve, and others only if `state` asks for them"),
+        ("tag" = Option<Vec<String>>, Query, description = "`key=value`; all must match. Without `state`, only members that serve are then listed"),
         ("stale" = Option<bool>, Query, description = "With `tag`: use the members that the node lists, even if it is out of contact"),
         ("forgotten" = Option<bool>, Query, description = "List reaped members instead"),
         ("limit" = Option<usize>, Query, minimum = 1, description = "Page size; unlimited by default"),

@@ -35,7 +35,12 @@ fn register_roles(registry: &mut Registry, view: &View, census: &Census<'_>) {
     registry.register(
         "convoke_workers_failed",
         "Failed members that are workers",
-        ConstGauge::new(census.failed_workers(&seats).len()),
+        ConstGauge::new(census.failed_workers.len()),
+    );
+    registry.register(
+        "convoke_voters_unreachable_in_maintenance",
+        "Unreachable voters that were in maintenance when they last ran",
+        ConstGauge::new(census.voters_in_maintenance),
     );
 }
 

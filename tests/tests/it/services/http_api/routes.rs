@@ -59,6 +59,34 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
         &maintenance(json!({"enabled": false, "reason": "disk"})),
     );
     api.expect(200, &maintenance(json!({"enabled": false})));
+    let of_members = |body| post("/v1/cluster/maintenance", &body);
+    let nodes = json!([other.name, "nobody@h", other.name]);
+    let enabled = api.expect(
+        200,
+        &of_members(json!({"enabled": true, "reason": "disk", "nodes": nodes})),
+    );
+    assert_eq!(enabled.json()[0]["state"]["maintenance"]["reason"], "disk");
+    assert_eq!(enabled.json()[1]["problem"]["status"], 404);
+    assert_eq!(enabled.json().as_array().map(Vec::len), Some(2));
+    api.expect(200, &of_members(json!({"enabled": false, "nodes": nodes})));
+    api.expect(400, &of_members(json!({"enabled": true})));
+    api.expect(
+        400,
+        &of_members(json!({"enabled": true, "nodes": nodes, "tags": ["a=b"]})),
+    );
+    api.expect_problem(
+        404,
+        "no-such-member",
+        &of_members(json!({"enabled": true, "tags": ["no=body"]})),
+    );
+    let may_stop = |nodes| post("/v1/cluster/safe-to-stop", &json!({"nodes": nodes}));
+    wait_for(&200, || api.send(&may_stop(json!([other.name]))).status);
+    api.expect_problem(
+        503,
+        "unsafe-to-stop",
+        &may_stop(json!([node.name, other.name])),
+    );
+    api.expect(400, &may_stop(json!([])));
     for path in api.paths("get") {
         let path = path.replace("{name}", &other.name).replace("{key}", "key");
         let path = path.replace("{election}", "held");
