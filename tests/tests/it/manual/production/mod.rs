@@ -8,6 +8,7 @@ mod machine;
 mod mistakes;
 mod page;
 mod procedures;
+mod rack;
 mod shortages;
 mod site;
 mod upgrade;

@@ -40,6 +40,7 @@ fn the_pages_have_no_other_procedure() {
         ROTATE_TOKEN,
         HTTPS,
         REBOOT,
+        super::rack::HEADING,
         UPGRADE,
     ];
     assert_eq!(page.headings().collect::<Vec<_>>(), tested);
