@@ -2,7 +2,7 @@
 
 import { commandButton } from "./commands.js";
 import { conditionCards } from "./conditions.js";
-import { byId, html, render } from "./dom.js";
+import { byId, html, rememberFocus, render } from "./dom.js";
 import { isRunning, sortNaturally } from "./fleet.js";
 import { clock, count, icon, memberLink, printable, withCode } from "./format.js";
 import { canLeave } from "./moves.js";
@@ -26,7 +26,9 @@ export function renderConnection({ connection, reason, status, updatedAt }) {
   const cluster = byId("cluster", HTMLElement);
   cluster.hidden = !status;
   byId("join", HTMLElement).hidden = !status;
+  const restoreFocus = rememberFocus();
   byId("leave", HTMLElement).hidden = !status || !canLeave(status);
+  restoreFocus();
   cluster.classList.toggle("stale", !isLive);
   document.title = `${isLive && status ? printable(status.cluster.name) : CONNECTIONS[connection]} · Convoke`;
 

@@ -11,6 +11,7 @@
  * @property {string} address
  * @property {State} state
  * @property {string} [not_serving] Why a running member is not serving. Later releases may add words.
+ *   One that has failed or left keeps `maintenance`.
  * @property {string} [role] `voter`, `standby` or `worker`, if the node knows it.
  * @property {number} incarnation
  * @property {string} since
@@ -71,6 +72,9 @@
  * @property {number} [count]
  * @property {string} [name]
  * @property {number} [token]
+ * @property {string} [reason] How a member's state of service has changed with its tags.
+ * @property {string[]} [tags_set]
+ * @property {string[]} [tags_removed]
  *
  * @typedef {object} Report
  * @property {Condition[]} conditions
@@ -103,6 +107,9 @@ const TOKEN_PROBLEMS = new Map([
 /** The refusals of a command that has already taken effect. A browser may repeat a request by itself. */
 const REPEATED = ["already-in-the-cluster", "not-in-a-cluster", "not-in-the-cluster"];
 
+/** The last token that the node has accepted, but not as the operator's. */
+let lesserToken = "";
+
 /** An error response or, with the status 0, a command that got none. */
 export class ApiError extends Error {
   /** @param {number} status @param {string} detail @param {string} kind The end of the problem's type. */
@@ -116,6 +123,11 @@ export class ApiError extends Error {
 /** Whether the request needs a token, or a different one. @param {unknown} error */
 export function isDenied(error) {
   return error instanceof ApiError && (error.status === 401 || error.status === 403);
+}
+
+/** False if the token is missing, or known to allow no commands. @param {string} token */
+export function mayOperate(token) {
+  return token !== "" && token !== lesserToken;
 }
 
 /** Whether a command may have taken effect despite this error. @param {unknown} error */
@@ -198,6 +210,7 @@ async function send(path, token, options) {
   headers.set("X-Convoke-Dashboard", "1");
   if (token) headers.set("Authorization", `Bearer ${token}`);
   const response = await fetch(path, { ...options, headers, cache: "no-store" });
+  if (token && response.headers.has("X-Convoke-Not-Operator")) lesserToken = token;
   if (response.ok) return response;
   // A reverse proxy's errors are not JSON.
   const problem = await response.json().catch(() => null);

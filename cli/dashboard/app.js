@@ -9,7 +9,7 @@ import { CommandDialog } from "./dialog.js";
 import { byId, html, onClick, render } from "./dom.js";
 import { group } from "./fleet.js";
 import { count, printable } from "./format.js";
-import { reserveRoomFor } from "./insets.js";
+import { reserveRoomFor, revealStart } from "./insets.js";
 import { renderLatency } from "./latency.js";
 import { Live } from "./live.js";
 import { ReportLookup } from "./lookup.js";
@@ -93,6 +93,13 @@ function update(change) {
   renderView();
 }
 
+/** Sets a filter, or clears it if it is set. On a phone, the map is far below the counts. @param {string} state */
+function toggleFilter(state) {
+  const isSet = state === address.view.state;
+  update({ state: isSet ? "" : state });
+  if (!isSet && revealStart(byId("members", HTMLElement))) map.focus();
+}
+
 /** Opens a member's details, or closes them if the name is empty. @param {string} member */
 function select(member) {
   address.select(member);
@@ -102,6 +109,7 @@ function select(member) {
 
 /** @param {View} before @param {boolean} hasToken */
 function handleNavigation(before, hasToken) {
+  dialog.close();
   search.value = address.view.search;
   if (hasToken || live.connection !== "live") live.connect();
   renderView();
@@ -125,9 +133,9 @@ function applyTheme() {
 }
 
 onClick("data-member", select);
-onClick("data-state", (state) => update({ state: state === address.view.state ? "" : state }));
+onClick("data-state", toggleFilter);
 onClick("data-demo", (action, button) =>
-  dialog.run(demoCommand(action, button.getAttribute("data-node"))),
+  dialog.run(demoCommand(action, button.getAttribute("data-node"), live)),
 );
 onClick("data-command", (command, button) => {
   const name = button.getAttribute("data-node") ?? live.status?.local ?? "This node";

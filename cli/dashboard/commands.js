@@ -28,6 +28,7 @@ import { forceLeave } from "./removal.js";
  * @property {string} verb The label of the confirming button.
  * @property {string} done Shown on success.
  * @property {boolean} [destructive]
+ * @property {boolean} [onlyReads] Any token is enough.
  * @property {boolean} [asksForNode]
  * @property {boolean} [countsKeys]
  * @property {boolean} [readsReaped]
@@ -68,6 +69,7 @@ export const COMMANDS = {
     text: "Run `convoke dashboard` on the node for a link with its token. The read-only token, http.read-token, is enough to view the cluster.",
     verb: "Unlock",
     done: "Token accepted.",
+    onlyReads: true,
     send: (token) => get("v1/node", token),
   }),
 };

@@ -3,7 +3,7 @@
 // A message or detail may quote a user, as in the reason of a maintenance. Only remedies have markup.
 
 import { html } from "./dom.js";
-import { icon, printable, withCode } from "./format.js";
+import { icon, printable, withClock, withCode } from "./format.js";
 
 /** @import { Condition, State } from "./api.js" */
 /** @import { Child } from "./dom.js" */
@@ -12,15 +12,19 @@ import { icon, printable, withCode } from "./format.js";
 const SEVERITIES = { critical: "failed", warning: "suspect", info: "left" };
 /** One dead host raises all of these, so they share a card. The cause precedes its effects. */
 export const SHORTFALL = ["members_failed", "members_missing", "no_margin"];
+/** A hazard that causes such a wait has the same remedy, so they share a card. */
+const WAITS = ["no_quorum", "not_reached"];
 
 /**
  * @param {Condition[]} conditions
  * @param {(id: string) => Child} [extra] Further content for the card of a condition.
  */
 export function conditionCards(conditions, extra) {
-  const incidents = Map.groupBy(conditions, ({ id }, index) =>
-    SHORTFALL.includes(id) ? "shortfall" : index,
-  );
+  const wait = conditions.find(({ id }) => WAITS.includes(id));
+  const incidents = Map.groupBy(conditions, ({ id, remedy }, index) => {
+    if (SHORTFALL.includes(id)) return "shortfall";
+    return remedy === wait?.remedy ? "wait" : index;
+  });
   return Array.from(incidents.values(), (related) => {
     related.sort((a, b) => SHORTFALL.indexOf(a.id) - SHORTFALL.indexOf(b.id));
     return card(related, extra?.(related[0].id));
@@ -50,7 +54,7 @@ function card(related, extra) {
       ` ${printable(title)} `,
       html("span", { class: "muted" }, printable(`${severity} · ${ids.join(", ")}`)),
     ),
-    html("p", {}, printable(message)),
+    html("p", {}, printable(withClock(message))),
     ...details.map((line) => html("p", {}, printable(line))),
     ...effects.map((effect) => html("p", {}, html("b", {}, printable(effect.title)))),
     labelled("Remedy", ...withCode(remedy)),
@@ -58,9 +62,17 @@ function card(related, extra) {
       html(
         "details",
         { "data-key": "further" },
-        html("summary", {}, "Details and further remedies"),
+        html(
+          "summary",
+          {},
+          effects.some((it) => it.remedy !== remedy) ? "Details and further remedies" : "Details",
+        ),
         ...effects.map((effect) =>
-          labelled(effect.title, printable(`${effect.message}. `), ...withCode(effect.remedy)),
+          labelled(
+            effect.title,
+            printable(`${effect.message}. `),
+            ...withCode(effect.remedy === remedy ? "" : effect.remedy),
+          ),
         ),
         ...Array.from(further, (line) => html("p", {}, printable(line))),
       ),

@@ -4,6 +4,7 @@ import { post } from "./api.js";
 import { html, render } from "./dom.js";
 
 /** @import { DemoFaults } from "./api.js" */
+/** @import { Live } from "./live.js" */
 
 /** @type {Record<string, string>} */
 const OUTCOMES = {
@@ -56,13 +57,23 @@ export function demoMemberButton({ killed }, name) {
   return html("button", { "data-demo": label.toLowerCase(), "data-node": name }, label);
 }
 
-/** @param {string} action @param {string | null} node @returns {import("./commands.js").Command} */
-export function demoCommand(action, node) {
+/**
+ * @param {string} action @param {string | null} node @param {Live} live
+ * @returns {import("./commands.js").Command}
+ */
+export function demoCommand(action, node, { demo, fleet }) {
+  const restarted = action === "restart" && demo ? (node ? [node] : demo.killed) : [];
+  const notes = restarted
+    .filter((name) => !fleet.find(name))
+    .map((name) => `${name} runs, but it was removed, so it stays out. Heal joins it again.`);
   return {
     title: "Control the demo",
     text: "Open the link that convoke demo --serve printed, or enter the token at its end.",
     verb: "Continue",
     done: OUTCOMES[action],
-    send: (token) => post("v1/demo", token, node ? { action, node } : { action }),
+    async send(token) {
+      await post("v1/demo", token, node ? { action, node } : { action });
+      return { notes };
+    },
   };
 }

@@ -4,8 +4,9 @@ import { explain, get } from "./api.js";
 import { commandButton } from "./commands.js";
 import { demoMemberButton } from "./demo.js";
 import { byId, html, onClick, render } from "./dom.js";
-import { reasonMark, tags } from "./fleet.js";
+import { isNotServing, reasonMark, tags } from "./fleet.js";
 import { clock, empty, icon, printable, withCode } from "./format.js";
+import { revealStart } from "./insets.js";
 import { memberLatency } from "./latency.js";
 import { memberReport } from "./report.js";
 import { token } from "./storage.js";
@@ -17,6 +18,9 @@ import { eventList, timeline } from "./timeline.js";
 
 const ABSENT =
   "This node still misses it, but does not list it: it was reaped, or has not been seen since a restart.";
+
+/** The reason of a maintenance and the failing checks can change without a sign in the member list. */
+const NOT_SERVING_REPEAT_MS = 5_000;
 
 /** The findings that each symbol stands for; the others show the member alive. @type {[State, string[]][]} */
 const FINDINGS = [
@@ -34,6 +38,8 @@ export class Detail {
   #requested = "";
   /** The response, or the text to show instead. @type {Why | string} */
   #why = "";
+  /** Infinite while a request is in flight. */
+  #answeredAt = Infinity;
 
   /** @param {Live} live @param {ReportLookup} lookup */
   constructor(live, lookup) {
@@ -62,17 +68,22 @@ export class Detail {
       this.#requested = subject;
       this.#why = "Querying the member and its observers…";
       if (name) this.#request();
+    } else if (member && isNotServing(member)) {
+      if (performance.now() - this.#answeredAt >= NOT_SERVING_REPEAT_MS) this.#request();
     }
     if (name) this.#draw(member);
   }
 
   focus() {
     this.#element.scrollTop = 0;
-    this.#element.focus();
+    // The browser would center details that are higher than the window.
+    this.#element.focus({ preventScroll: true });
+    revealStart(this.#element);
   }
 
   async #request() {
     const subject = this.#requested;
+    this.#answeredAt = Infinity;
     const path = `v1/members/${encodeURIComponent(this.#name)}/why`;
     // An error is about the node that the page asks, and says nothing about the member.
     /** @type {Why | string} */
@@ -83,6 +94,7 @@ export class Detail {
     );
     if (subject !== this.#requested) return;
     this.#why = why;
+    this.#answeredAt = performance.now();
     const member = this.#live.fleet.find(this.#name);
     if (member && typeof why !== "string" && why.report) this.#lookup.record(member, why.report);
     this.show(this.#name);

@@ -3,8 +3,20 @@
 // The description follows the cluster while the dialog is open, but the user may not read it again. So
 // the first confirmation after a new risk sends nothing, unless the user has since ticked the checkbox.
 // The description can be a poll behind, so a confirmation reads the facts once more.
+//
+// The second tap of a double tap can land on the confirming button. So that button is disabled for a
+// moment whenever the dialog asks: when it opens, and after a refusal.
 
-import { ApiError, countKeys, explain, get, isDenied, isInconclusive, listReaped } from "./api.js";
+import {
+  ApiError,
+  countKeys,
+  explain,
+  get,
+  isDenied,
+  isInconclusive,
+  listReaped,
+  mayOperate,
+} from "./api.js";
 import { byId, rememberFocus, render } from "./dom.js";
 import { withCode } from "./format.js";
 import { Notices } from "./notices.js";
@@ -21,11 +33,13 @@ import { Unanswered } from "./unanswered.js";
  * @property {Command} command As it is shown.
  * @property {"asking" | "checking" | "sent"} phase
  * @property {boolean} [hasNewRisk] Since the dialog was opened, or has refused a confirmation.
+ * @property {boolean} [isJustAsked] For `DOUBLE_TAP_MS`.
  * @property {boolean} [isCounting]
  * @property {boolean} [isAbandoned] The page is being left, which aborts the request.
  * @property {() => void} [withdrawNotice] Set if the dialog was closed after the command was sent.
  */
 
+const DOUBLE_TAP_MS = 500;
 const CHANGED = "The situation has changed since this dialog was opened.";
 const REFUSED = "The situation has changed, so nothing was done. Read the new description above.";
 const UNCONFIRMED = "The node's response was lost, but its status shows the change.";
@@ -43,12 +57,16 @@ export class CommandDialog {
   #unanswered = new Unanswered();
   /** @type {Prompt | null} */
   #prompt = null;
+  #isTokenRefused = false;
   #live;
 
   /** @param {Live} live */
   constructor(live) {
     this.#live = live;
-    this.#cancel.addEventListener("click", () => this.#dialog.close());
+    this.#cancel.addEventListener("click", () => this.close());
+    this.#token.addEventListener("input", () => {
+      if (this.#isTokenRefused) this.#showError("");
+    });
     this.#dialog.addEventListener("close", () => this.#announceRunning());
     window.addEventListener("beforeunload", () => {
       if (this.#prompt?.phase === "sent") this.#prompt.isAbandoned = true;
@@ -64,13 +82,17 @@ export class CommandDialog {
     return this.#dialog.open;
   }
 
+  close() {
+    this.#dialog.close();
+  }
+
   /** Runs a command after confirmation. @param {Prompt["describe"]} describe */
   confirm(describe) {
     const prompt = (this.#prompt = this.#begin(describe));
     this.#form.reset();
-    this.#token.disabled = token.get() !== "";
-    render("dialog-error");
-    this.#draw(prompt);
+    this.#token.disabled = true;
+    this.#showError("");
+    this.#ask(prompt);
     // The command can remove the button to which the browser would return the focus.
     this.#dialog.addEventListener("close", rememberFocus(), { once: true });
     this.#dialog.showModal();
@@ -80,7 +102,7 @@ export class CommandDialog {
   /** Runs a command at once, unless it has to ask for the token. @param {Command} command */
   run(command) {
     const describe = () => command;
-    if (token.get()) this.#send(this.#begin(describe), token.get());
+    if (mayOperate(token.get())) this.#send(this.#begin(describe), token.get());
     else this.confirm(describe);
   }
 
@@ -99,6 +121,23 @@ export class CommandDialog {
     if (prompt.facts.keys === undefined)
       prompt.command = prompt.describe({ ...prompt.facts, keys });
     this.#learn(prompt, { keys });
+  }
+
+  /** @param {Prompt} prompt */
+  #ask(prompt) {
+    prompt.phase = "asking";
+    prompt.isJustAsked = true;
+    this.#draw(prompt);
+    setTimeout(() => {
+      prompt.isJustAsked = false;
+      if (this.#isShown(prompt)) this.#draw(prompt);
+    }, DOUBLE_TAP_MS);
+  }
+
+  /** @param {string} text Empty for none. */
+  #showError(text) {
+    this.#isTokenRefused = false;
+    render("dialog-error", ...withCode(text));
   }
 
   #announceRunning() {
@@ -146,19 +185,21 @@ export class CommandDialog {
   }
 
   /** @param {Prompt} prompt */
-  #draw({ command, phase, hasNewRisk }) {
+  #draw({ command, phase, hasNewRisk, isJustAsked = false }) {
     const { assertion, obsolete } = command;
     this.#node.disabled = !command.asksForNode;
     this.#assertion.disabled = !assertion || Boolean(obsolete);
     this.#assertion.required = assertion?.isRequired ?? false;
-    if (!token.get()) this.#token.disabled = false;
+    if (!mayOperate(token.get())) this.#token.disabled = false;
+    this.#form.classList.toggle("just-asked", isJustAsked);
     if (obsolete && document.activeElement === this.#confirm) this.#cancel.focus();
     this.#confirm.className = command.destructive ? "danger" : "primary";
-    this.#confirm.disabled = phase !== "asking" || Boolean(obsolete);
+    this.#confirm.disabled = phase !== "asking" || isJustAsked || Boolean(obsolete);
     render("dialog-title", command.title);
     render("dialog-change", (hasNewRisk || obsolete) && CHANGED);
     render("dialog-text", ...withCode(obsolete || command.text));
     render("dialog-assertion-label", assertion?.label);
+    render("dialog-token-label", command.onlyReads ? "Token" : "Operator token");
     render("dialog-progress", phase === "sent" && GOES_ON);
     render("dialog-cancel", phase === "sent" || obsolete ? "Close" : "Cancel");
     render("dialog-confirm", phase === "asking" ? command.verb : "Working…");
@@ -168,7 +209,7 @@ export class CommandDialog {
   async #submit(prompt) {
     const credential = this.#token.disabled ? token.get() : this.#token.value.trim();
     prompt.phase = "checking";
-    render("dialog-error");
+    this.#showError("");
     this.#draw(prompt);
     let facts;
     try {
@@ -241,6 +282,7 @@ export class CommandDialog {
     prompt.command = prompt.describe(prompt.facts);
     this.#askAgain(prompt, refusal(prompt.command, error));
     if (!isDenied(error)) return;
+    this.#isTokenRefused = true;
     this.#token.disabled = false;
     this.#token.value = "";
     this.#token.focus();
@@ -248,9 +290,8 @@ export class CommandDialog {
 
   /** @param {Prompt} prompt @param {string} error */
   #askAgain(prompt, error) {
-    prompt.phase = "asking";
-    this.#draw(prompt);
-    render("dialog-error", ...withCode(error));
+    this.#ask(prompt);
+    this.#showError(error);
     // The button lost the focus while it was disabled. A second Enter must not repeat the command.
     (prompt.command.asksForNode ? this.#node : this.#cancel).focus();
     this.#live.refresh();

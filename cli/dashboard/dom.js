@@ -46,13 +46,14 @@ export function render(id, ...children) {
 /** Returns a function that gives the focus back if it was lost: to its element, or else to that one's panel. */
 export function rememberFocus() {
   const focused = document.activeElement;
-  const panel = focused?.closest("section, footer, main");
+  const panel = focused?.closest("section, footer, main, .masthead");
   return () => {
     if (!(focused instanceof HTMLElement) || !(panel instanceof HTMLElement)) return;
+    const isGone = !focused.isConnected || focused.closest("[hidden]") !== null;
     // Moving an element takes the focus from it.
-    if (focused.isConnected && document.activeElement !== document.body) return;
-    if (!focused.isConnected) panel.tabIndex = -1;
-    (focused.isConnected ? focused : panel).focus({ preventScroll: true });
+    if (!isGone && document.activeElement !== document.body) return;
+    if (isGone) panel.tabIndex = -1;
+    (isGone ? panel : focused).focus({ preventScroll: true });
   };
 }
 
@@ -100,13 +101,14 @@ function patch(current, wanted) {
 }
 
 /**
- * Handles clicks on all present and future enabled elements that have an attribute.
+ * Handles clicks on all present and future enabled elements that have an attribute. A double click
+ * counts once: its second click would repeat the action, or hit what the first has put in its place.
  * @param {string} attribute @param {(value: string, element: Element) => void} handler
  */
 export function onClick(attribute, handler) {
-  document.addEventListener("click", ({ target }) => {
+  document.addEventListener("click", ({ target, detail: clicks }) => {
     const element =
       target instanceof Element && target.closest(`[${attribute}]:not([aria-disabled])`);
-    if (element) handler(element.getAttribute(attribute) ?? "", element);
+    if (element && clicks <= 1) handler(element.getAttribute(attribute) ?? "", element);
   });
 }

@@ -49,13 +49,14 @@ export class Fleet {
     this.counts = countStates(members);
     /** Faults first, then planned work. */
     this.notServing = this.members
-      .filter((member) => member.not_serving)
+      .filter(isNotServing)
       .sort((a, b) => Number(isInMaintenance(a)) - Number(isInMaintenance(b)));
     this.hasWorkers = members.some((member) => member.role === "worker");
     this.tagKeys = commonTagKeys(members);
     this.#searchTexts = this.#all.map((member) => {
       const { name, address, role, version } = member;
-      const notes = [describe(member), leadership(member), name === local ? "this node" : ""];
+      const leader = member.leads ? `leader ${leadership(member)}` : "";
+      const notes = [describe(member), leader, name === local ? "this node" : ""];
       return fold([name, address, role, version, ...notes, ...tags(member)].join(" "));
     });
   }
@@ -82,7 +83,7 @@ export class Fleet {
       .slice(0, this.searched(query, state))
       .filter(
         (member, index) =>
-          (!state || (state === NOT_SERVING ? member.not_serving : member.state === state)) &&
+          passes(member, state) &&
           words.every(
             (word) => this.#searchTexts[index].includes(word) || reported(member).includes(word),
           ),
@@ -94,6 +95,13 @@ export class Fleet {
     if (key) return `tag:${key}`;
     return this.hasWorkers ? "role" : "none";
   }
+}
+
+/** An absent member counts as failed. @param {Member} member @param {string} filter */
+function passes(member, filter) {
+  if (filter === NOT_SERVING) return isNotServing(member);
+  const { state } = member;
+  return !filter || state === filter || (state === "absent" && filter === "failed");
 }
 
 /** Removes differences of case and of Unicode's composition. Upper case also equates ß with ss. @param {string} text */
@@ -115,6 +123,11 @@ function reapedMember({ name, at, incarnation, address = "" }) {
 /** @param {Member} member */
 export function isRunning({ state }) {
   return state === "alive" || state === "suspect";
+}
+
+/** Whether it runs without serving. @param {Member} member */
+export function isNotServing(member) {
+  return isRunning(member) && Boolean(member.not_serving);
 }
 
 /** Empty unless the member leads an election. @param {Member} member */

@@ -6,6 +6,7 @@ const CLOCK = new Intl.DateTimeFormat("en", { timeStyle: "medium", hourCycle: "h
 const DAY = new Intl.DateTimeFormat("en", { month: "short", day: "numeric" });
 /** A word or more between backticks. A backtick that the shell's quotes protect does not end it. */
 const CODE = /(?<=^|[\s(])`((?:'[^']*'|\\.|[^`'\\])+)`(?=$|[\s).,:;])/;
+const SINCE = /(?<=\bsince )\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/;
 
 export const count = new Intl.NumberFormat("en").format;
 
@@ -26,6 +27,15 @@ export function clock(at) {
   const date = new Date(at);
   const today = date.toDateString() === new Date().toDateString();
   return today ? CLOCK.format(date) : `${DAY.format(date)} ${CLOCK.format(date)}`;
+}
+
+/**
+ * Shows the time since which a condition holds like the page's other times. Only the first time is the
+ * node's own: a user's text may follow it.
+ * @param {string} message
+ */
+export function withClock(message) {
+  return message.replace(SINCE, clock);
 }
 
 /** Shows control and text-direction characters in a peer's text as escapes. @param {string} text */

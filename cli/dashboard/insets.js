@@ -1,6 +1,22 @@
-// Keeps the focused control out from under the panels that stick to the edges of the window.
+// Keeps what the user works with in view, and out from under the panels that stick to the edges of the window.
 
 import { byId } from "./dom.js";
+
+/** Enough for a panel's header and its first lines. */
+const START_PIXELS = 260;
+
+/**
+ * Scrolls a panel to the top of the window, unless its start is in view. Returns whether it did.
+ * @param {HTMLElement} panel
+ */
+export function revealStart(panel) {
+  const { top, height } = panel.getBoundingClientRect();
+  const bottom = innerHeight - byId("results", HTMLElement).offsetHeight;
+  const isInView =
+    top >= byId("lost", HTMLElement).offsetHeight && top + Math.min(height, START_PIXELS) <= bottom;
+  if (!isInView) panel.scrollIntoView({ block: "start" });
+  return !isInView;
+}
 
 /**
  * Publishes a panel's height as the CSS property `--ID-height`, for the page's scroll padding.

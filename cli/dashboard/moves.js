@@ -20,13 +20,17 @@ export function canLeave(status) {
 }
 
 /** @param {string} name @param {Facts} facts @returns {Command} */
-export function join(name, { status, keys }) {
+export function join(name, { status, node, keys }) {
+  const addsNewNodes =
+    status?.cluster.quorum && peers(status).length > 0 && node?.discovery.enabled;
   return {
     title: "Join a cluster",
     text:
       `${name} will leave its current cluster and join the cluster of the node below. ` +
-      `${replacedKeys(keys)} A member with a seed in its own cluster adds a new, single node ` +
-      "instead. To add any other host, run the join on that host.",
+      `${replacedKeys(keys)} To add a host to this cluster, run the join on that host instead.` +
+      (addsNewNodes
+        ? ` One exception: if the node below has never been in a cluster, ${name} stays, and adds it.`
+        : ""),
     risks: {
       [`cluster ${status?.cluster.id}`]: true,
       peers: peers(status).length > 0,
@@ -36,7 +40,7 @@ export function join(name, { status, keys }) {
     done: "Joined the cluster.",
     asksForNode: true,
     countsKeys: true,
-    send: (token, node) => post("v1/cluster/join", token, { node }, JOIN_TIMEOUT_MS),
+    send: (token, target) => post("v1/cluster/join", token, { node: target }, JOIN_TIMEOUT_MS),
     hasHappened: (later, target) => hasJoined(status, later.status, target),
     notes: [
       ...(keys === 0 ? [] : ["The node's log has the path of the backup of any replaced keys."]),

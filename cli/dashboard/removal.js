@@ -50,7 +50,9 @@ export function forceLeave(name, facts) {
     async send(token, _, isAsserted) {
       const path = `v1/cluster/force-leave?without_quorum=${isAsserted && !isVoted}`;
       const done = await post(path, token, { node: name });
-      return runs && !done.notes?.length ? { ...done, notes: [wayBack] } : done;
+      // A browser may repeat a request by itself, and the repetition finds the member removed.
+      const lacksWayBack = runs && (!done.notes?.length || done.changed === false);
+      return lacksWayBack ? { ...done, notes: [...(done.notes ?? []), wayBack] } : done;
     },
     // A node that has restarted does not list its members either, until it has quorum.
     hasHappened: (later) =>

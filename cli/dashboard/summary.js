@@ -40,7 +40,8 @@ export function renderIdentity({ cluster, local, lifecycle }, { version, discove
 }
 
 /** @param {Status} status @param {Fleet} fleet @param {string} filter The selected card. */
-export function renderCounts(status, { counts, notServing }, filter) {
+export function renderCounts(status, fleet, filter) {
+  const { counts, notServing } = fleet;
   /** @param {string} key @param {string} label @param {Mark} mark @param {number} total */
   const card = (key, label, mark, total) =>
     html(
@@ -58,15 +59,20 @@ export function renderCounts(status, { counts, notServing }, filter) {
   render(
     "counts",
     ...STATES.map((state) =>
-      card(state, state[0].toUpperCase() + state.slice(1), state, counts[state]),
+      state === "failed" && counts.absent > 0
+        ? card(state, "Failed or absent", state, counts.failed + counts.absent)
+        : card(state, state[0].toUpperCase() + state.slice(1), state, counts[state]),
     ),
     card(NOT_SERVING, "Not serving", worst, notServing.length),
-    quorumCard(status),
+    quorumCard(status, fleet),
   );
 }
 
-/** @param {Status} status */
-function quorumCard({ cluster: { quorum, size, voting }, conditions }) {
+/** @param {Status} status @param {Fleet} fleet */
+function quorumCard({ cluster: { quorum, size, voting }, conditions }, fleet) {
+  // A voter that was removed without quorum keeps its seat until the next vote, but no longer counts.
+  const removed = voting.unreachable.filter((name) => !fleet.find(name));
+  const voters = voting.voters - removed.length;
   // A node that has just restarted does not yet call the other voters unreachable.
   const reachable = Math.min(voting.voters - voting.unreachable.length, size);
   const shortfalls = [...SHORTFALLS]
@@ -79,12 +85,8 @@ function quorumCard({ cluster: { quorum, size, voting }, conditions }) {
     { id: "quorum", class: "card" },
     html("span", { class: "label" }, icon(mark), " Quorum "),
     html("strong", { class: mark !== "alive" && mark }, quorum ? "Yes " : "No "),
-    voting.voters > 0 &&
-      html(
-        "span",
-        { class: "muted" },
-        `${count(reachable)} of ${count(voting.voters)} voters reachable `,
-      ),
+    voters > 0 &&
+      html("span", { class: "muted" }, `${count(reachable)} of ${count(voters)} voters reachable `),
     shortfalls.length > 0 && html("p", { class: "suspect" }, shortfalls.join(" ")),
   );
 }

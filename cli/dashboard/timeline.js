@@ -1,14 +1,24 @@
 // Lists of events, newest first.
 
 import { html } from "./dom.js";
-import { clock, count, duration, empty, icon, memberLink } from "./format.js";
+import { clock, count, duration, empty, icon, memberLink, printable } from "./format.js";
 
-/** @import { ClusterEvent, State } from "./api.js" */
+/** @import { ClusterEvent, Mark } from "./api.js" */
 /** @import { Child } from "./dom.js" */
 
 const ROWS_MAX = 100;
 
-/** The symbol and text of each event. @type {Record<string, (event: ClusterEvent) => [State, string]>} */
+/** The symbol and text of each change of a member's state of service. @type {Map<string | undefined, [Mark, string]>} */
+const REASONS = new Map([
+  ["maintenance", ["maintenance", "went into maintenance"]],
+  ["maintenance-ended", ["alive", "ended its maintenance"]],
+  ["unready", ["not-serving", "is unready"]],
+  ["ready", ["alive", "is ready again"]],
+  ["check-failing", ["not-serving", "has a failing check"]],
+  ["check-recovered", ["alive", "no longer has a failing check"]],
+]);
+
+/** The symbol and text of each event. @type {Record<string, (event: ClusterEvent) => [Mark, string]>} */
 const KINDS = {
   member_joined: () => ["alive", "joined"],
   member_suspected: () => ["suspect", "is suspected"],
@@ -20,7 +30,7 @@ const KINDS = {
   member_left: () => ["left", "left"],
   member_removed: () => ["left", "was removed"],
   member_forgotten: () => ["left", "was reaped"],
-  tags_changed: () => ["alive", "changed its tags"],
+  tags_changed: tagsChanged,
   partition_detected: ({ unreachable = [] }) => [
     "failed",
     `Partition detected: ${count(unreachable.length)} unreachable`,
@@ -43,22 +53,39 @@ const KINDS = {
   ],
 };
 
+/** Members do not gossip the names of their checks, so the tags identify one. @param {ClusterEvent} event @returns {[Mark, string]} */
+function tagsChanged({ reason, tags_removed = [], tags_set = [] }) {
+  const [mark, cause] = REASONS.get(reason) ?? ["alive", ""];
+  /** @param {string} verb @param {string[]} keys */
+  const clause = (verb, keys) =>
+    keys.length > 0 && `${verb} the ${keys.length > 1 ? "tags" : "tag"} ${keys.join(", ")}`;
+  const clauses = [cause, clause("withdrew", tags_removed), clause("set", tags_set)];
+  return [mark, printable(clauses.filter(Boolean).join(", and ")) || "changed its tags"];
+}
+
 /**
- * Returns a filter for the events of one stream, in their order. It drops unknown kinds. It also drops a
- * partition whose members have all crashed, as the node's status does.
+ * Returns a filter for the events of one stream, in their order. It drops unknown kinds. As the node's
+ * status does, it also drops a partition whose members have all crashed, or that precedes the node's
+ * first contact with any of them.
  * @returns {(event: ClusterEvent) => boolean}
  */
 export function eventFilter() {
   const crashed = new Set();
-  let isCrash = false;
+  const met = new Set();
+  let isComplete = true;
+  let isExplained = false;
   return ({ event, node, refused, unreachable = [] }) => {
     if (event === "member_failed" && refused) crashed.add(node);
     else if (event === "missed") crashed.clear();
     else if (event?.startsWith("member_")) crashed.delete(node);
+    if (event === "member_joined" || event === "member_failed") met.add(node);
+    isComplete &&= event !== "missed";
     if (event === "partition_detected") {
-      isCrash = unreachable.length > 0 && unreachable.every((name) => crashed.has(name));
+      const isUnmet = isComplete && !unreachable.some((name) => met.has(name));
+      isExplained =
+        unreachable.length > 0 && (isUnmet || unreachable.every((name) => crashed.has(name)));
     }
-    return Object.hasOwn(KINDS, event) && !(isCrash && event.startsWith("partition_"));
+    return Object.hasOwn(KINDS, event) && !(isExplained && event.startsWith("partition_"));
   };
 }
 
@@ -74,7 +101,7 @@ export function eventList(events) {
 /**
  * @template {{at: string, node?: string}} T
  * @param {T[]} entries Oldest first.
- * @param {(entry: T) => [State, ...Child[]]} describe Returns a row's symbol and content.
+ * @param {(entry: T) => [Mark, ...Child[]]} describe Returns a row's symbol and content.
  */
 export function timeline(entries, describe) {
   const rows = entries.slice(-ROWS_MAX).map((entry) => {

@@ -8,7 +8,7 @@ import { createInterface } from "node:readline";
 import axe from "axe-core";
 import { generateMembers } from "../../benches/dashboard/server.mjs";
 import { openPage } from "./chromium.js";
-import { hiddenWhenFocused, laidOut, lowerThan } from "./layout.js";
+import { hiddenWhenFocused, laidOut, smallerThan } from "./layout.js";
 
 // Each test has a certificate authority of its own, which the browser does not know.
 const { browser, page, problems } = await openPage({ ignoreHTTPSErrors: true });
@@ -74,6 +74,30 @@ function hasCurrentUrl() {
   );
 }
 
+/**
+ * Runs in the page. Taps a button, and taps again in the task in which the dialog asks, so that no load
+ * can delay the second tap.
+ * @param {HTMLElement} button
+ * @returns {Promise<{confirms: boolean, ticks: boolean}>} What the second tap can do.
+ */
+async function tapTwice(button) {
+  const confirm = document.querySelector("#dialog-confirm");
+  const isAsking = () => confirm.textContent !== "Working…";
+  button.focus();
+  button.click();
+  if (!isAsking()) {
+    const { promise, resolve } = Promise.withResolvers();
+    const observer = new MutationObserver(() => isAsking() && resolve());
+    observer.observe(confirm, { childList: true });
+    await promise;
+    observer.disconnect();
+  }
+  const { x, y } = document.querySelector("#dialog-assertion").getBoundingClientRect();
+  const ticks = Boolean(document.elementFromPoint(x + 5, y + 5)?.closest(".checkbox"));
+  confirm.click();
+  return { confirms: !isAsking(), ticks };
+}
+
 /** A navigation that overlaps the page's own would be cancelled. */
 function urlSettled() {
   return page.waitForFunction(hasCurrentUrl);
@@ -111,6 +135,12 @@ const actions = {
     page.route("**/v1/cluster/*", (route) => fetchJson(route).then(() => route.abort())),
   releaseCommands: () => releaseCommands(),
   click: (selector) => page.locator(selector).click(),
+  doubleClick: (selector) => page.locator(selector).dblclick(),
+  async doubleTap(selector) {
+    const button = page.locator(selector);
+    await button.click({ trial: true });
+    assert.deepEqual(await button.evaluate(tapTwice), { confirms: false, ticks: false });
+  },
   fill: (selector, text) => page.locator(selector).fill(text),
   choose: (selector, label) => page.locator(selector).selectOption({ label }),
   press: (key) => page.keyboard.press(key),
@@ -124,7 +154,7 @@ const actions = {
     const panel = await page.locator("#results").boundingBox();
     assert(panel.height <= page.viewportSize().height / 3, `the results take ${panel.height} px`);
   },
-  fingers: async () => assert.deepEqual(await page.evaluate(lowerThan, 44), []),
+  fingers: async () => assert.deepEqual(await page.evaluate(smallerThan, 44), []),
   async unclipped(selector) {
     await page.locator(selector).first().waitFor();
     await page.waitForFunction(

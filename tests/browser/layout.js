@@ -18,12 +18,15 @@ export function hiddenWhenFocused() {
 
 /**
  * @param {number} pixels
- * @returns {string[]} The controls that are less high. A checkbox counts with its label.
+ * @returns {string[]} The controls that are less high or wide. A checkbox counts with its label.
  */
-export function lowerThan(pixels) {
+export function smallerThan(pixels) {
   const selector = "button, input:not([type=checkbox]), label, select, summary, [role=option]";
   return [...document.querySelectorAll(selector)]
-    .filter((it) => it.checkVisibility() && it.getBoundingClientRect().height < pixels - 0.5)
+    .filter((control) => {
+      const { width, height } = control.getBoundingClientRect();
+      return control.checkVisibility() && Math.min(width, height) < pixels - 0.5;
+    })
     .map((control) => control.outerHTML);
 }
 

@@ -21,7 +21,7 @@ pub(super) enum Action {
     Kill { node: Option<NodeName> },
     /// Restarts one killed node, by default all of them.
     Restart { node: Option<NodeName> },
-    /// Cuts the last zone off from the others.
+    /// Cuts the last zone off from the others, unless the network is cut already.
     Partition,
     /// Ends the partition, and rejoins nodes that left or were removed.
     Heal,
@@ -131,10 +131,9 @@ impl Controls {
     }
 
     fn partition(&mut self) -> anyhow::Result<()> {
-        ensure!(
-            self.cut_off.is_empty(),
-            "the network is already partitioned: heal it first"
-        );
+        if !self.cut_off.is_empty() {
+            return Ok(());
+        }
         let (mut side, mut rest): (Vec<&Participant>, Vec<&Participant>) =
             self.cluster.participants[1..]
                 .iter()

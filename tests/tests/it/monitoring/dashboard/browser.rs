@@ -15,7 +15,9 @@ pub(super) const BANNERS: &str =
 
 /// Width and height of a window, in pixels.
 pub(super) const LAPTOP: [u32; 2] = [1280, 800];
-pub(super) const PHONE: [u32; 2] = [390, 844];
+pub(super) const PHONE: [u32; 2] = [390, 720];
+
+pub(super) const FORCE_LEAVE: &str = "#detail [data-command=force-leave]";
 
 pub(super) struct Browser(Child);
 
@@ -68,14 +70,27 @@ impl Browser {
     }
 
     #[track_caller]
+    pub(super) fn double_click(&mut self, selector: &str) {
+        self.step(&["doubleClick", selector]);
+    }
+
+    /// Taps a button that makes the dialog ask, and checks that a second tap neither confirms nor ticks
+    /// the checkbox.
+    #[track_caller]
+    pub(super) fn survives_a_double_tap(&mut self, selector: &str) {
+        self.step(&["doubleTap", selector]);
+    }
+
+    #[track_caller]
     pub(super) fn fill(&mut self, selector: &str, text: &str) {
         self.step(&["fill", selector, text]);
     }
 
-    /// Fills a field, and presses Enter.
+    /// Fills a field of the dialog, and presses Enter.
     #[track_caller]
     pub(super) fn submit(&mut self, field: &str, text: &str) {
         self.fill(field, text);
+        self.sees("#dialog-confirm:enabled", "");
         self.press("Enter");
     }
 
@@ -130,7 +145,7 @@ impl Browser {
         self.step(&["focusInView"]);
     }
 
-    /// Checks that every control is at least 44 px high.
+    /// Checks that every control is at least 44 px high and wide.
     #[track_caller]
     pub(super) fn suits_fingers(&mut self) {
         self.step(&["fingers"]);

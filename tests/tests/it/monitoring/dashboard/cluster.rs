@@ -2,7 +2,7 @@
 
 use convoke_tests::{Cut, Disk, Fleet, Host, Network, Node};
 
-use super::browser::{BANNERS, Browser, tile};
+use super::browser::{BANNERS, Browser, LAPTOP, PHONE, tile};
 
 const MARKUP: &str = "<img src=x onerror=alert(1)><s>text</s>";
 const UNKNOWN_EVENTS: &str =
@@ -37,13 +37,17 @@ fn the_page_shows_join_partition_heal_and_kill() {
     use_the_keyboard(page, &url);
     partition_and_heal(page, &network);
 
-    nodes[1].kill();
-    page.sees(&tile(&nodes[1].name), "failed");
+    switch_off_in_maintenance(page, &mut nodes[1]);
+    page.resize_to(PHONE);
+    page.scroll_to_top();
     page.click("[data-state=failed]");
-    page.sees("#matches", "1 of 5");
+    page.sees_on_screen("#matches", "1 of 5");
+    page.sees_on_screen(&tile(&nodes[1].name), "failed");
+    page.resize_to(LAPTOP);
     page.click(&tile(&nodes[1].name));
     page.sees("#detail li", &format!("{} failed", nodes[1].name));
     page.sees("#detail li", "declared");
+    page.sees("#detail dd", "maintenance");
 
     lose_the_node(page, &mut nodes[0]);
 }
@@ -51,7 +55,12 @@ fn the_page_shows_join_partition_heal_and_kill() {
 #[test]
 fn the_page_of_a_single_node_shows_its_leaders_disk_checks_and_maintenance() {
     let (network, disk) = (Network::new(1), Disk::new());
-    let checks = "{web = {command = 'echo <s>fine</s>', timeout = '1m', tags = ['role=web']}}";
+    let health = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&health, "<s>fine</s>").unwrap();
+    let checks = format!(
+        "{{web = {{command = 'cat {}', interval = '500ms', timeout = '1m', tags = ['role=web']}}}}",
+        health.path().display()
+    );
     let launch = network.launch(1).env("CONVOKE_NODE_CHECKS", checks);
     let launch = launch.env("CONVOKE_CLUSTER_EXPECT", "1");
     let node = launch.on_disk(&disk).start();
@@ -61,6 +70,11 @@ fn the_page_of_a_single_node_shows_its_leaders_disk_checks_and_maintenance() {
     follow_a_leader_among_unknown_events(page, &node);
     fail_and_heal_the_disk(page, &node, &disk);
     show_a_check_and_a_maintenance_as_text(page, &node);
+    drop(health);
+    page.sees(
+        "#timeline",
+        "has a failing check, and withdrew the tag role",
+    );
 }
 
 #[test]
@@ -93,6 +107,9 @@ fn follow_a_leader_among_unknown_events(page: &mut Browser, node: &Node) {
     let mut lead = node.command(&["lead", "billing", "--", "cat"]);
     let mut lead = lead.stdin(std::process::Stdio::piped()).spawn().unwrap();
     page.sees("#leaders", &format!("billing {} token", node.name));
+    page.fill("#search", "leader");
+    page.sees(&tile(&node.name), "leads billing");
+    page.fill("#search", "");
     page.sees("#timeline", &format!("{} leads billing", node.name));
     page.lacks("#timeline li:has-text('novel')");
     page.audit();
@@ -102,14 +119,14 @@ fn follow_a_leader_among_unknown_events(page: &mut Browser, node: &Node) {
 
     node.convoke(&["tags", "set", "later=yes"]).expect_code(0);
     page.reload();
-    let rows = "#timeline li:has-text('changed its tags') ~ li:has-text('no longer leads') ~ li";
+    let rows = "#timeline li:has-text('set the tag later') ~ li:has-text('no longer leads') ~ li";
     page.sees(rows, &format!("{} leads billing", node.name));
     page.lacks("#timeline li:has-text('leads billing') >> nth=2");
 }
 
 fn fail_and_heal_the_disk(page: &mut Browser, node: &Node, disk: &Disk) {
     disk.fail();
-    node.convoke(&["kv", "put", "key", "value"]).expect_code(1);
+    node.convoke(&["kv", "put", "key", "value"]).expect_code(4);
     page.sees("#alerts", "cannot write to its disk");
     disk.heal();
     page.lacks(BANNERS);
@@ -123,8 +140,14 @@ fn show_a_check_and_a_maintenance_as_text(page: &mut Browser, node: &Node) {
     enabled.expect_code(0);
     page.sees("#alerts", "This node is in maintenance");
     page.sees("#alerts", reason);
+    page.sees(
+        "#timeline",
+        "went into maintenance, and withdrew the tag role",
+    );
     page.lacks("main s");
     page.audit();
+    node.convoke(&["maintenance", "disable"]).expect_code(0);
+    page.sees("#timeline", "ended its maintenance, and set the tag role");
 }
 
 fn use_the_keyboard(page: &mut Browser, url: &str) {
@@ -177,6 +200,15 @@ fn partition_and_heal(page: &mut Browser, network: &Network) {
     page.sees("#timeline", "Partition healed");
     page.sees("#counts", "alive 5");
     page.lacks(BANNERS);
+}
+
+fn switch_off_in_maintenance(page: &mut Browser, node: &mut Node) {
+    node.convoke(&["maintenance", "enable"]).expect_code(0);
+    page.sees("#timeline", &format!("{} went into maintenance", node.name));
+    node.kill();
+    page.sees(&tile(&node.name), "failed");
+    page.sees(&tile(&node.name), "maintenance");
+    page.sees("#counts", "not serving 0");
 }
 
 /// The page must notice the loss of its node both when the connection stays open (a freeze) and when

@@ -3,7 +3,7 @@
 use convoke_tests::server::{Authority, Nginx};
 use convoke_tests::{Cut, Network, Node};
 
-use super::browser::{Browser, operator_link, tile};
+use super::browser::{Browser, FORCE_LEAVE, PHONE, operator_link, tile};
 
 #[test]
 fn commands_need_the_operator_token_and_confirmation() {
@@ -22,6 +22,8 @@ fn commands_need_the_operator_token_and_confirmation() {
     page.submit("#dialog-token", "not-the-token-of-this-node");
     page.sees("#dialog-error", "The token is wrong. Nothing has changed.");
     page.lacks("#cluster");
+    page.fill("#dialog-token", "another");
+    page.lacks("#dialog-error");
     page.submit("#dialog-token", &node.http_read_token());
     page.sees("#counts", "alive 1");
     for theme in ["Light", "Dark"] {
@@ -32,19 +34,19 @@ fn commands_need_the_operator_token_and_confirmation() {
     page.click_button("Join…");
     page.sees("#dialog-text", &format!("{} will leave", node.name));
     page.sees("#dialog-text", "no cluster-wide keys");
-    page.submit("#dialog-node", &peer.name);
+    page.sees("#dialog-text", "To add a host to this cluster");
+    page.lacks("#dialog-text:has-text('exception')");
+    page.fill("#dialog-node", &peer.name);
+    page.submit("#dialog-token", &node.http_read_token());
     page.sees("#dialog-error", "read-only");
     node.expect_alone();
     page.submit("#dialog-token", &node.http_token());
     page.lacks("#dialog");
     Node::wait_until_one(&[&node, &peer]);
 
-    page.click(&tile(&peer.name));
-    page.click_button("Force leave…");
-    page.sees("#dialog :focus", "Cancel");
-    page.press("Enter");
-    page.lacks("#dialog");
+    back_out_of_a_removal_on_a_phone(page, &peer);
     Node::wait_until_one(&[&node, &peer]);
+    page.click(&tile(&peer.name));
     page.click_button("Force leave…");
     page.sees("#dialog-text", "removed on every member");
     page.click_button("Remove");
@@ -64,6 +66,24 @@ fn commands_need_the_operator_token_and_confirmation() {
     page.click_button("Leave");
     page.sees("#results", "Left the cluster");
     page.lacks("#leave");
+    page.sees(".masthead:focus", "");
+}
+
+fn back_out_of_a_removal_on_a_phone(page: &mut Browser, peer: &Node) {
+    page.resize_to(PHONE);
+    page.click(&tile(&peer.name));
+    page.survives_a_double_tap(FORCE_LEAVE);
+    page.lacks("#dialog-token");
+    page.sees("#dialog :focus", "Cancel");
+    page.press("Enter");
+    page.lacks("#dialog");
+
+    page.click(FORCE_LEAVE);
+    page.back();
+    page.lacks("#dialog");
+    page.lacks("#detail");
+    page.press("Escape");
+    page.sees("#map:focus", &peer.name);
 }
 
 #[test]
@@ -80,8 +100,10 @@ fn a_minority_lists_the_other_side_in_natural_order_and_warns_before_a_removal()
     let page = &mut Browser::open(network.host(1), &nodes[0].dashboard_link());
     page.sees("[aria-label=Unreachable] p > :nth-child(2)", "n10@");
     page.sees("#quorum strong", "No");
+    page.sees("#alerts [data-condition=partition]", "unreachable since");
+    page.lacks(r"#alerts p:text-matches('\\dT\\d')");
     page.click(&tile(&nodes[2].name));
-    page.click_button("Force leave…");
+    page.survives_a_double_tap(FORCE_LEAVE);
     page.sees(
         "#dialog-text",
         "permanently gone and the cluster runs nowhere else",
@@ -89,12 +111,12 @@ fn a_minority_lists_the_other_side_in_natural_order_and_warns_before_a_removal()
     page.sees("#dialog-text", "even if they are the majority");
     page.sees("#dialog-assertion:invalid", "");
     page.click("#dialog-assertion");
-    page.click_button("Remove");
-    page.sees("#dialog-error", "read-only");
+    // The link has the read-only token.
+    page.sees("#dialog label", "Operator token");
     page.submit("#dialog-token", &nodes[0].http_token());
     page.sees("#detail", "was removed");
     page.lacks(&tile(&nodes[2].name));
-    page.sees("#quorum", "1 of");
+    page.sees("#quorum", "1 of 2 voters");
 }
 
 #[test]

@@ -6,6 +6,9 @@ use serde_json::json;
 use super::browser::{BANNERS, Browser, operator_link, tile};
 use crate::monitoring::conditions::{examples, text};
 
+/// The page shows it in the browser's time zone.
+const EXAMPLE_TIME: &str = "2026-01-01T00:00:00.000Z";
+
 #[test]
 fn every_condition_has_a_banner_with_its_severity_message_and_remedy() {
     let network = Network::new(1);
@@ -15,7 +18,7 @@ fn every_condition_has_a_banner_with_its_severity_message_and_remedy() {
     page.lacks(BANNERS);
 
     page.receives_conditions(&json!(examples()));
-    page.click("#alerts summary");
+    page.click("#alerts [data-condition~=members_failed] summary");
     for condition in examples() {
         let (id, severity) = (text(&condition["id"]), text(&condition["severity"]));
         let banner = format!("#alerts [data-condition~={id}]");
@@ -23,11 +26,14 @@ fn every_condition_has_a_banner_with_its_severity_message_and_remedy() {
         page.sees(&format!("{banner} h2"), id);
         let details = condition["details"].as_array().into_iter().flatten();
         for part in details.chain([&condition["title"], &condition["message"]]) {
-            page.sees(&banner, text(part));
+            for piece in text(part).split(EXAMPLE_TIME) {
+                page.sees(&banner, piece);
+            }
         }
         let remedy = text(&condition["remedy"]).replace('`', "");
         page.sees(&format!("{banner} p"), &remedy);
     }
+    page.lacks(&format!("#alerts:has-text('{EXAMPLE_TIME}')"));
     page.lacks("main s");
     page.audit();
 
@@ -88,11 +94,25 @@ fn a_dead_host_is_reported_and_can_be_removed_after_it_is_reaped() {
     page.lacks(&dead);
     page.lacks("#alerts:has-text('force-leave')");
 
+    return_after_the_removal(&mut page, &mut nodes[2]);
+
     // A member is not blamed for the silence of the node that serves the page.
-    page.fill("#search", "");
+    page.visit(&operator_link(&nodes[0]));
     page.click(&tile(&nodes[1].name));
     nodes[0].kill();
     page.sees("#report", "The node that serves this page did not respond");
+}
+
+/// The removed node lacks quorum because it is out of its cluster, which has one remedy.
+fn return_after_the_removal(page: &mut Browser, node: &mut Node) {
+    let address = format!("{}:8080", Network::address(3));
+    node.restart_as(|launch| launch.env("CONVOKE_HTTP_LISTEN", &address));
+    page.visit(&format!("http://{address}/#token={}", node.http_token()));
+    let card = "#alerts [data-condition~=no_quorum][data-condition~=withdrawn]";
+    page.click(&format!("{card} summary"));
+    page.sees(card, "out of its cluster");
+    page.sees(card, "Stop it, or to rejoin");
+    page.lacks("#alerts p:has-text('Stop it, or to rejoin') >> nth=1");
 }
 
 /// Opens the page of the first of three nodes, and kills the third.

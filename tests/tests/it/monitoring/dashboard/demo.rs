@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
 
-use convoke_tests::{Fleet, Host, run};
+use convoke_tests::{Fleet, Host, eventually, run};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::browser::{Browser, tile};
@@ -42,7 +42,7 @@ fn the_controls_partition_heal_kill_and_restart() {
     let mut page = Browser::open(&host, link.trim());
     page.has_url("http://127.0.0.1:18084/");
     page.sees("#quorum", "Yes 6 of 6");
-    page.click_button("Partition");
+    page.double_click("[data-demo=partition]");
     page.sees("#map [aria-label='zone=c']", "failed");
     page.sees("#counts", "failed 2");
     page.sees("button:focus[aria-disabled]", "Partition");
@@ -50,8 +50,9 @@ fn the_controls_partition_heal_kill_and_restart() {
 
     // The node that dies is on the far side, and must not hide the heal.
     let last = tile("n6@127.77.0.6");
-    page.click_button("Kill a node");
+    page.double_click("[data-demo=kill]");
     page.sees("#demo", "1 killed, 2 cut off");
+    page.lacks("#results .card");
     page.click_button("Heal");
     page.sees("#counts", "alive 5");
     page.sees("#timeline", "Partition healed");
@@ -61,6 +62,18 @@ fn the_controls_partition_heal_kill_and_restart() {
     page.sees(&last, "alive");
     page.click_button("Kill");
     page.sees(&last, "failed");
+
+    page.click_button("Force leave…");
+    page.click_button("Remove");
+    page.lacks(&last);
+    page.click_button("Restart killed");
+    page.sees("#results", "it was removed, so it stays out. Heal joins it");
+    // Heal finds the node once that has learned of its removal.
+    eventually("the removed node is back", || {
+        page.click_button("Heal");
+        let members = run(&mut host.wrap(&fleet.command(&words))).stdout;
+        members.contains("n6@").ok_or(members)
+    });
 
     kill_process(Pid::from_child(&demo.0), Signal::INT).unwrap();
     page.sees("#connection", "Disconnected");

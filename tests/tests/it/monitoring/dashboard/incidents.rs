@@ -38,7 +38,7 @@ fn a_removal_is_confirmed_for_what_it_does_now_and_reaches_members_that_are_not_
     Node::kill_together(&mut nodes);
     nodes[0].restart_as(|launch| launch.env("CONVOKE_DETECTOR_SUSPICION_MAX", "30m"));
     page.visit(&link);
-    for (node, voters) in [(&nodes[2], "1 of"), (&nodes[1], "Yes 1 of 1")] {
+    for (node, voters) in [(&nodes[2], "No 1 of 2"), (&nodes[1], "Yes 1 of 1")] {
         page.sees(&tile(&node.name), "absent");
         page.click(&tile(&node.name));
         page.click_button("Force leave…");
@@ -126,7 +126,8 @@ fn join_slowly(page: &mut Browser, node: &Node, target: &Node) {
     page.sees("#dialog-text", "replace its 2 cluster-wide keys");
     page.sees("#dialog-change", "The situation has changed");
     page.delay_commands();
-    page.submit("#dialog-node", &target.name);
+    page.fill("#dialog-node", &target.name);
+    page.survives_a_double_tap("#dialog-confirm");
     page.sees("#dialog-error", "has changed, so nothing was done");
     page.submit("#dialog-node", &target.name);
     page.sees("#dialog-progress", "cannot be cancelled");

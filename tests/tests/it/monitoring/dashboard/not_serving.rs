@@ -3,7 +3,7 @@
 use convoke_tests::{Launch, Network, Node};
 use serde_json::json;
 
-use super::browser::{Browser, tile};
+use super::browser::{Browser, PHONE, tile};
 
 const LIST: &str = "#not-serving-list";
 const REASON: &str = "<s>Größe prüfen</s>";
@@ -53,6 +53,11 @@ fn among_a_hundred_members_a_peer_shows_a_maintenance_and_a_failing_check_at_eve
         page.audit();
     }
     page.suits_fingers();
+    // These details are higher than the screen.
+    page.resize_to(PHONE);
+    page.scroll_to_top();
+    page.click(&format!("{LIST} [data-member='{}']", failing.name));
+    page.sees_on_screen("#detail > header", &failing.name);
     page.click("#counts [data-state=not-serving]");
     page.sees("#matches", "2 of 100");
     // A new page has seen no report.
@@ -74,6 +79,9 @@ fn among_a_hundred_members_a_peer_shows_a_maintenance_and_a_failing_check_at_eve
 
     page.click(&tile(&paused.name));
     page.sees("#report", REASON);
+    let enable = ["maintenance", "enable", "--reason", "new kernel"];
+    paused.convoke(&enable).expect_code(0);
+    page.sees("#report", "new kernel");
     paused.convoke(&["maintenance", "disable"]).expect_code(0);
     page.sees("#counts", "not serving 1");
     page.lacks("#report .maintenance");

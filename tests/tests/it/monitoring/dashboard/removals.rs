@@ -42,23 +42,20 @@ fn a_recovered_member_is_not_removed_unawares_and_crashes_are_no_partition() {
     Node::wait_until_voters(&nodes);
 
     lose_both_peers(page, &mut nodes);
+    restart_the_survivor(page, &mut nodes);
 
     page.click_button("Force leave…");
     let removal = ["cluster", "force-leave", "--without-quorum", &name];
     nodes[0].convoke(&removal).expect_code(0);
     page.sees("#dialog-text", &format!("no longer lists {name}"));
     page.sees("#dialog-confirm:disabled", "Remove");
+    page.sees("#quorum", "No 1 of 2 voters reachable");
 }
 
 fn lose_both_peers(page: &mut Browser, nodes: &mut [Node]) {
     let mark = nodes[0].events().last().expect("members have joined").seq;
     Node::kill_together(&mut nodes[1..]);
-    eventually("the engine finds that it receives nothing", || {
-        let events = nodes[0].events_since(mark);
-        let found = events.iter().any(|it| it.event == "partition_detected");
-        found.ok_or(format!("{events:?}"))
-    });
-    assert!(nodes[0].view().cluster.partition.is_none());
+    expect_silence_but_no_partition(&nodes[0], mark);
     let status = nodes[0].api().get("/v1/status").unwrap();
     assert!(status.contains("their agents have crashed"), "{status}");
     assert!(!status.contains("may be running"), "{status}");
@@ -69,7 +66,30 @@ fn lose_both_peers(page: &mut Browser, nodes: &mut [Node]) {
     page.click_button("Close");
     page.sees("#timeline", "Quorum lost");
     page.lacks("#timeline li:first-child:has-text('Partition')");
+}
+
+fn restart_the_survivor(page: &mut Browser, nodes: &mut [Node]) {
+    nodes[0].kill();
+    nodes[0].restart();
+    expect_silence_but_no_partition(&nodes[0], 0);
+    page.visit(&operator_link(&nodes[0]));
+    page.sees("#alerts [data-condition~=no_quorum]", "Remedy: Start");
+    page.sees("#counts", "Failed or absent 2");
+    page.lacks("#alerts [data-condition~=partition]");
+    page.lacks("#timeline:has-text('Partition')");
+    page.click("[data-state=failed]");
+    page.sees("#matches", "2 of 3");
     page.click(&tile(&nodes[2].name));
+}
+
+/// Looks at the events after `mark`.
+fn expect_silence_but_no_partition(node: &Node, mark: u64) {
+    eventually("the engine finds that it receives nothing", || {
+        let events = node.events_since(mark);
+        let found = events.iter().any(|it| it.event == "partition_detected");
+        found.ok_or(format!("{events:?}"))
+    });
+    assert!(node.view().cluster.partition.is_none());
 }
 
 #[test]
