@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use convoke_core::message::Rumor;
-use convoke_core::{Config, Engine, Instant, NodeId, Profile, observers, ring_positions};
+use convoke_core::{
+    Admission, Config, Contact, Engine, Instant, Profile, observers, ring_positions,
+};
 
-use super::sample::Sample;
+use super::sample::{Sample, contact};
 use crate::change::Change;
 use crate::harness::record::Record;
 
@@ -32,8 +34,8 @@ pub(super) struct Fleet {
     /// The synthetic members that events hit. The engines' neighbors are not among them, so that no engine
     /// detects anything itself.
     members: Vec<Arc<Profile>>,
-    /// One of those neighbors, which declares the failures.
-    declarer: NodeId,
+    /// One of those neighbors, which declares the failures and sends all rumors.
+    declarer: Contact,
     pub(super) records: Vec<Record>,
 }
 
@@ -54,13 +56,20 @@ impl Fleet {
                     .filter(|&&at| at >> 61 == 0)
                     .count()
             };
-            (0..)
-                .map(crate::profile)
-                .filter(move |it| inside(it) == count)
+            (0..).map(profile).filter(move |it| inside(it) == count)
         };
         let real: Vec<_> = on_rings(3).take(ENGINES).collect();
         let mut members: Vec<_> = on_rings(0).take(size - ENGINES).collect();
-        let sample = Sample::new(config, &real, &members);
+        let mut sample = Sample::new(config, &real, &members);
+        // What leaves the last engine of a ring comes round to its first.
+        let first = |list: &[Arc<Profile>], ring: usize| {
+            let places = 0..list.len();
+            places
+                .min_by_key(|&it| ring_positions(list[it].id())[ring])
+                .expect("no list is empty")
+        };
+        let relay = |ring| (members[first(&members, ring)].id(), first(&real, ring));
+        sample.relays = (0..3).map(relay).collect();
         let ids = || real.iter().chain(&members).map(|it| it.id());
         let near: HashSet<_> = real
             .iter()
@@ -72,7 +81,7 @@ impl Fleet {
         Self {
             sample,
             members,
-            declarer: neighbors[0].id(),
+            declarer: contact(&neighbors[0]),
             records: Vec::new(),
         }
     }
@@ -82,7 +91,7 @@ impl Fleet {
         let all = self.members.len();
         self.measure(
             "A zone is lost",
-            &[(0..all / 3, Change::Fail(self.declarer))],
+            &[(0..all / 3, Change::Fail(self.declarer.id()))],
             DECLARATIONS_TIME,
         )?;
         self.measure("The heal", &[(0..all, Change::Refute)], REFUTATIONS_TIME)
@@ -160,7 +169,7 @@ impl Fleet {
                 sample.silent.insert(rumor.id());
             }
             awaited.push((rumor.id(), rumor.standing()));
-            sample.inject(rumor, time);
+            sample.inject(&self.declarer, rumor, time);
         }
         sample.run_for(time);
         let tags = [("time".into(), format!("{began:?}"))].into();
@@ -196,7 +205,7 @@ impl Fleet {
 
 /// Forty engines, which lie anywhere on the rings, lose all other members.
 pub(super) fn cut_off_a_rack(config: &Config, size: usize) -> anyhow::Result<Vec<Record>> {
-    let all: Vec<_> = (0..).map(crate::profile).take(size).collect();
+    let all: Vec<_> = (0..).map(profile).take(size).collect();
     let (real, others) = all.split_at(RACK);
     let mut sample = Sample::new(config, real, others);
     sample.run_for(REST);
@@ -222,4 +231,11 @@ fn run_until(sample: &mut Sample, condition: impl Fn(&Engine) -> bool) -> anyhow
         sample.run_for(STEP);
     }
     Ok(sample.now)
+}
+
+/// A member in the admission that the engines of a settled fleet have.
+fn profile(number: u32) -> Arc<Profile> {
+    let mut profile = crate::profile(number);
+    Arc::make_mut(&mut profile).life.admission = Admission(1);
+    profile
 }

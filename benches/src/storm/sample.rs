@@ -22,7 +22,7 @@ type Slot = (Instant, u64);
 
 enum Input {
     Packet(Contact, Class, Packet),
-    Rumor(Rumor),
+    Rumor(Contact, Rumor),
     Timeout,
 }
 
@@ -36,6 +36,8 @@ pub(super) struct Sample {
     /// How often an engine has listed a member as failed that is not silent.
     pub(super) false_failures: usize,
     pub(super) rng: fastrand::Rng,
+    /// Synthetic members that pass gossip on, each with the engine that gets it.
+    pub(super) relays: Vec<(NodeId, usize)>,
     numbers: HashMap<NodeId, usize>,
     inputs: BTreeMap<Slot, (usize, Input)>,
     scheduled: u64,
@@ -59,6 +61,7 @@ impl Sample {
             bytes: 0,
             false_failures: 0,
             rng: fastrand::Rng::with_seed(1),
+            relays: Vec::new(),
             numbers: real.iter().map(|it| it.id()).zip(0..).collect(),
             inputs: BTreeMap::new(),
             scheduled: 0,
@@ -70,12 +73,10 @@ impl Sample {
     }
 
     /// Lets a rumor reach a random engine, at a random moment within `time`.
-    pub(super) fn inject(&mut self, rumor: Rumor, time: Duration) {
-        let (at, to) = (
-            self.now + time.mul_f64(self.rng.f64()),
-            self.rng.usize(..self.engines.len()),
-        );
-        self.schedule(at, to, Input::Rumor(rumor));
+    pub(super) fn inject(&mut self, from: &Contact, rumor: Rumor, time: Duration) {
+        let at = self.now + time.mul_f64(self.rng.f64());
+        let to = self.rng.usize(..self.engines.len());
+        self.schedule(at, to, Input::Rumor(from.clone(), rumor));
     }
 
     pub(super) fn run_for(&mut self, time: Duration) {
@@ -88,9 +89,8 @@ impl Sample {
                 Input::Packet(from, class, packet) => {
                     self.engines[number].handle_packet(now, &from, class, packet);
                 }
-                Input::Rumor(rumor) => {
-                    let peer = &self.engines[(number + 1) % self.engines.len()];
-                    let (from, packet) = (contact(peer), peer.packet([Message::Rumor(rumor)]));
+                Input::Rumor(from, rumor) => {
+                    let packet = self.engines[number].packet([Message::Rumor(rumor)]);
                     self.engines[number].handle_packet(now, &from, Class::Datagram, packet);
                 }
             }
@@ -135,8 +135,18 @@ impl Sample {
         }
         let arrival = self.now + Duration::from_micros(self.rng.u64(LATENCY));
         if let Some(&number) = self.numbers.get(&to.id()) {
-            let sender = contact(&self.engines[from]);
+            let sender = contact(self.engines[from].profile());
             self.schedule(arrival, number, Input::Packet(sender, class, packet));
+        } else if let Some(Message::Rumor(_) | Message::Failures(_) | Message::Refutations(_)) =
+            packet.messages.first()
+        {
+            for (_, number) in self.relays.clone().into_iter().filter(|it| it.0 == to.id()) {
+                self.schedule(
+                    arrival,
+                    number,
+                    Input::Packet(to.clone(), class, packet.clone()),
+                );
+            }
         } else if let Some(Message::Ping(ping)) = packet.messages.first()
             && !self.silent.contains(&to.id())
         {
@@ -161,10 +171,9 @@ impl Sample {
     }
 }
 
-fn contact(engine: &Engine) -> Contact {
-    let own = engine.profile();
+pub(super) fn contact(member: &Profile) -> Contact {
     Contact {
-        name: own.name.clone(),
-        address: own.address,
+        name: member.name.clone(),
+        address: member.address,
     }
 }
