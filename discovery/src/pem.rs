@@ -90,15 +90,23 @@ impl Pem {
     /// # Errors
     /// If the file cannot be read, or [`Pem::parse`] fails.
     pub fn read(path: &Path) -> Result<Self, PemError> {
+        let mut bytes = Zeroizing::new(Vec::new());
+        Self::read_unparsed(path, &mut bytes)?;
+        Self::parse(&bytes)
+    }
+
+    /// The first step of [`Pem::read`], which appends the file to `bytes`.
+    #[doc(hidden)]
+    pub fn read_unparsed(path: &Path, bytes: &mut Vec<u8>) -> Result<(), PemError> {
         // Opening a pipe would wait for a writer.
         let metadata = fs::metadata(path)?;
         if !metadata.is_file() || metadata.len() > FILE_BYTES_MAX {
             return Err(PemError::NotRegular);
         }
-        let mut bytes = Zeroizing::new(Vec::with_capacity(metadata.len() as usize + 1));
-        let mut file = File::open(path)?.take(FILE_BYTES_MAX);
-        file.read_to_end(&mut bytes)?;
-        Self::parse(&bytes)
+        // A buffer that grew would leave copies of a key behind.
+        bytes.reserve(metadata.len() as usize + 1);
+        File::open(path)?.take(FILE_BYTES_MAX).read_to_end(bytes)?;
+        Ok(())
     }
 
     /// Parses UTF-8 or UTF-16 text in linear time. A line that starts with `#` is a comment.

@@ -1,10 +1,11 @@
 //! Arguments of `run`, and the checks that it shares with `lead`.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, ValueEnum};
+use convoke::ports;
 use rustix::process::Signal;
 
 use crate::config::check_request::{Header, RequestOptions, server_name};
@@ -34,6 +35,18 @@ pub(crate) struct RunArgs {
     pub(crate) stop: StopSignalArgs,
     #[command(flatten)]
     pub(crate) checks: CheckArgs,
+}
+
+impl RunArgs {
+    /// The default name of the checks. Several services may share one program, such as an interpreter.
+    pub(crate) fn subject(&self) -> String {
+        let service = (self.tags.iter()).find_map(|tag| ports::declared(&tag.key, &tag.value));
+        let program = Path::new(&self.command[0]).file_name().unwrap_or_default();
+        service.map_or_else(
+            || program.display().to_string(),
+            |(name, _)| name.to_owned(),
+        )
+    }
 }
 
 #[derive(Clone, Debug, Args)]
@@ -84,7 +97,7 @@ pub(crate) struct CheckArgs {
     /// Consecutive failures after which a check fails [default: 3]
     #[arg(long, value_name = "N", requires = "check", value_parser = clap::value_parser!(u32).range(COUNTS))]
     check_failures: Option<u32>,
-    /// Name in the status and the metrics; -http, -tcp or -command is appended [default: the program or election]
+    /// Name in the status and the metrics; -http, -tcp or -command is appended [default: the first service in --tag, or else the program or election]
     #[arg(long, value_name = "NAME", requires = "check", value_parser = check_name)]
     check_name: Option<String>,
     /// PEM file with the CAs to trust for an https:// URL [default: the system's]

@@ -5,7 +5,6 @@
 //! this process's connection to the agent.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -45,8 +44,7 @@ pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
     let mut tags = BTreeMap::new();
     add_tags(&mut tags, args.tags.clone()).map_err(|it| Exit::new(Code::Usage, it))?;
     warn_of_mistaken_ports(&tags);
-    let program = Path::new(&args.command[0]).file_name().unwrap_or_default();
-    let checks = args.checks.checks(&program.to_string_lossy())?;
+    let checks = args.checks.checks(&args.subject())?;
     verify_ca_files(&checks)?;
     if let Some(warning) = args.checks.warning() {
         report_problem(&warning);

@@ -10,6 +10,7 @@ mod dialer;
 mod group;
 mod http;
 mod probe;
+mod trust;
 
 use std::time::Duration;
 

@@ -14,10 +14,11 @@ use tokio_util::either::Either;
 
 use super::dialer::Dialer;
 use super::http::{self, Response};
+use super::trust::Trust;
 use crate::config::checks::{Check, Probe};
 use crate::config::show_duration;
 use crate::host::supervision::{Input, Program};
-use crate::host::tls::Connector;
+use crate::host::tls::{CaFile, Connector};
 use crate::text::escape;
 
 /// Time for a command's supervisor to start and to report. The supervisor enforces the check's
@@ -32,7 +33,7 @@ const COMMAND_OUTPUT_BYTES_MAX: usize = 64 << 10;
 pub(crate) fn verify_ca_files(checks: &[Check]) -> anyhow::Result<()> {
     for check in checks {
         if let (Probe::Http(url), Some(ca_file)) = (&check.probe, &check.request.ca_file) {
-            Connector::for_check(&tls_name(url, check), Some(ca_file))?;
+            Connector::for_check(&tls_name(url, check), Some(&CaFile::read(ca_file)?))?;
         }
     }
     Ok(())
@@ -44,9 +45,7 @@ type Stream = Either<TlsStream<TcpStream>, TcpStream>;
 pub(super) struct Prober {
     node: Option<String>,
     dialer: Dialer,
-    /// The system's CAs are slow to load, so they are kept until a handshake fails. A CA file is read
-    /// for every probe, so a change of its content applies at once.
-    system_tls: Option<Connector>,
+    trust: Trust,
 }
 
 impl Prober {
@@ -54,7 +53,7 @@ impl Prober {
         Self {
             node,
             dialer: Dialer::default(),
-            system_tls: None,
+            trust: Trust::default(),
         }
     }
 
@@ -122,16 +121,11 @@ impl Prober {
     async fn request(&mut self, url: &Uri, check: &Check) -> anyhow::Result<Response<Stream>> {
         let address = url.authority().expect("the URL of a check has a host");
         let stream = if check.probe.is_https() {
-            let (name, ca_file) = (tls_name(url, check), check.request.ca_file.clone());
-            let load = move || Connector::for_check(&name, ca_file.as_deref());
-            let tls = match self.system_tls.take() {
-                Some(tls) => tls,
-                None => tokio::task::spawn_blocking(load).await??,
-            };
-            let handshake = tls.probe(self.dialer.connect(address, 443).await?);
-            let stream = handshake.await.context("the TLS handshake failed")?;
-            self.system_tls = check.request.ca_file.is_none().then_some(tls);
-            Either::Left(stream)
+            let ca_file = check.request.ca_file.as_deref();
+            let tls = self.trust.connector(tls_name(url, check), ca_file).await?;
+            let stream = tls.probe(self.dialer.connect(address, 443).await?).await;
+            let stream = stream.inspect_err(|_| self.trust.on_failed_handshake());
+            Either::Left(stream.context("the TLS handshake failed")?)
         } else {
             Either::Right(self.dialer.connect(address, 80).await?)
         };

@@ -3,12 +3,12 @@
 mod version1;
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow, ensure};
 use convoke_discovery::crypto;
-use convoke_discovery::pem::Pem;
+use convoke_discovery::pem::{Pem, PemError};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -30,22 +30,45 @@ pub(crate) struct Connector {
     name: ServerName<'static>,
 }
 
+/// The content of a file of CAs, which is much quicker to read than to parse.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct CaFile {
+    path: PathBuf,
+    bytes: Vec<u8>,
+}
+
+impl CaFile {
+    /// Blocks.
+    pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
+        let mut bytes = Vec::new();
+        Pem::read_unparsed(path, &mut bytes).map_err(|error| unusable(path, &error))?;
+        let path = path.to_owned();
+        Ok(Self { path, bytes })
+    }
+}
+
+/// The error's message already includes its cause, so `.context()` would print the cause twice.
+fn unusable(path: &Path, error: &PemError) -> anyhow::Error {
+    anyhow!("cannot use {}: {error}", path.display())
+}
+
 impl Connector {
     /// Trusts only the certificates in `ca_file`, or the system's certificates if it is `None`. Blocks.
     pub(crate) fn new(host: &str, ca_file: Option<&Path>) -> anyhow::Result<Self> {
-        Self::build(host, ca_file, false, "--ca-file")
+        let ca_file = ca_file.map(CaFile::read).transpose()?;
+        Self::build(host, ca_file.as_ref(), false, "--ca-file")
     }
 
     /// Like [`Self::new`], but a server whose own certificate is in `ca_file` may have any name. A
     /// check asks for a loopback address, which a service's certificate seldom has.
-    pub(crate) fn for_check(host: &str, ca_file: Option<&Path>) -> anyhow::Result<Self> {
+    pub(crate) fn for_check(host: &str, ca_file: Option<&CaFile>) -> anyhow::Result<Self> {
         let ca_setting = "the check's ca_file, or --check-ca-file";
         Self::build(host, ca_file, ca_file.is_some(), ca_setting)
     }
 
     fn build(
         host: &str,
-        ca_file: Option<&Path>,
+        ca_file: Option<&CaFile>,
         is_pinning: bool,
         ca_setting: &str,
     ) -> anyhow::Result<Self> {
@@ -53,15 +76,13 @@ impl Connector {
         let name = name.context("the URL's host cannot be the name in a certificate")?;
         let mut roots = RootCertStore::empty();
         let trusted = match ca_file {
-            Some(path) => Pem::read(path)
+            Some(CaFile { path, bytes }) => Pem::parse(bytes)
                 .and_then(|pem| pem.certificates())
-                // The error's message already includes its cause, so `.context()` would print the
-                // cause twice.
-                .map_err(|error| anyhow!("cannot use {}: {error}", path.display()))?,
+                .map_err(|error| unusable(path, &error))?,
             None => rustls_native_certs::load_native_certs().certs,
         };
         let (usable, unusable) = roots.add_parsable_certificates(trusted.iter().cloned());
-        if let Some(path) = ca_file {
+        if let Some(CaFile { path, .. }) = ca_file {
             ensure!(
                 unusable == 0,
                 "{} has an invalid certificate",

@@ -61,7 +61,7 @@ fn a_blue_green_deployment_replaces_an_instance_that_is_failing() {
     let node = server(&fleet).start();
     let flags = "--tag web_port=8080 --check-command false --check-interval 50ms";
     let mut blue = super::run(&node, &format!("{flags} --stop-delay 0s"), super::SERVICE);
-    super::wait_for_check(&node, "sh-command", "failing", "");
+    super::wait_for_check(&node, "web-command", "failing", "");
     let [block] = blocks(CHECKS, "Several instances on one node");
     let script = format!("OLD={}\n{block}echo status $?; echo green $!", blue.id());
     let deployment = Process::start(&mut shell(&fleet, &node, 1, &script));

@@ -100,7 +100,7 @@ fn no_request_is_lost_in_a_rolling_stop_and_traffic_leaves_a_killed_or_hung_serv
     let hung = servers[1].number("pid", 0);
     signal(hung, Signal::STOP);
     wait_until_served_by(&[3]);
-    wait_for_check(&nodes[1], "python3-http", "failing", "timed out");
+    wait_for_check(&nodes[1], "web-http", "failing", "timed out");
     signal(hung, Signal::CONT);
     wait_until_served_by(&[2, 3]);
 }
