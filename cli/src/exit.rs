@@ -20,12 +20,12 @@ pub(crate) enum Code {
     Usage = 2,
     /// No node is running on this host, or the named node is not running.
     NoNode = 3,
-    /// A wait timed out.
+    /// A wait timed out, or a write is unconfirmed but may have taken effect.
     Timeout = 4,
     /// Ctrl-C stopped the command before it finished.
     Interrupted = 130,
     /// The node has no address yet, or the host is short of a resource: starting again may help. Also a lookup
-    /// that cannot tell whether its subject exists.
+    /// that cannot tell whether its subject exists, and a write that has had no effect for now.
     Temporary = 75,
     /// The configuration or the environment is invalid: starting again will not help.
     Configuration = 78,
@@ -100,9 +100,14 @@ pub(crate) fn reserve_refusal(absence: &str, error: anyhow::Error) -> anyhow::Er
 
 /// The same failure with [`Code::Temporary`].
 pub(crate) fn temporary(error: &anyhow::Error) -> anyhow::Error {
+    with_code(Code::Temporary, error)
+}
+
+/// The same failure with another code.
+pub(crate) fn with_code(code: Code, error: &anyhow::Error) -> anyhow::Error {
     let exit = Exit {
         problem: problem(error).map(Into::into),
-        ..Exit::new(Code::Temporary, message(error))
+        ..Exit::new(code, message(error))
     };
     exit.into()
 }

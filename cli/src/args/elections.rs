@@ -51,7 +51,7 @@ pub(crate) struct LeaderArgs {
     #[arg(long)]
     pub(crate) stale: bool,
     /// Ask the leader to end its command and hand over, and wait until it has
-    #[arg(long, requires = "name", conflicts_with_all = ["json", "watch", "stale"])]
+    #[arg(long, requires = "name", conflicts_with_all = ["watch", "stale"])]
     pub(crate) step_down: bool,
     /// Make the future tokens of every election larger than TOKEN, the largest that your store has accepted; this cannot be undone
     #[arg(long, value_name = "TOKEN", conflicts_with_all = ["name", "watch", "stale", "step_down"],

@@ -273,7 +273,7 @@ mod tests {
             );
             assert_eq!(text.matches("tip:").count(), 1, "{text}");
         }
-        let text = error("stop --format json").unwrap().to_string();
+        let text = error("top --format json").unwrap().to_string();
         assert!(!text.contains("--json"), "{text}");
     }
 

@@ -6,6 +6,8 @@ mod elections;
 mod groups;
 mod hints;
 mod instances;
+#[cfg(test)]
+mod json_flags;
 mod maintenance;
 mod measure;
 mod member;
@@ -52,7 +54,7 @@ pub(crate) use simulate::{NetArg, ProtocolArg, ScenarioArg, SimulateArgs, share,
 )]
 #[command(
     after_help = "Exit codes: 0 success; 1 refused or failed; 2 usage error; 3 node not running on this \
-     host; 4 timed out while waiting; 75 temporary failure, such as no usable address yet, or a lookup that cannot tell; 78 configuration error; \
+     host; 4 timed out while waiting, or a write that may have taken effect; 75 temporary failure, such as no usable address yet, or a lookup that cannot tell; 78 configuration error; \
      79 downed by cluster.split_brain; 130 interrupted by Ctrl-C (start and monitor shut down cleanly and \
      exit 0)."
 )]
@@ -80,7 +82,13 @@ pub(crate) enum Command {
     ///
     /// Exit code 0 means that another member has stored the node's writes, or that all others have
     /// stopped. Otherwise the node still stops, and the command exits with 1: keep its data directory.
-    Stop(StopArgs),
+    Stop {
+        #[command(flatten)]
+        args: StopArgs,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
     /// Check whether a node is ready, serving or live; exits 0 if so and 1 if not
     Health(HealthArgs),
     /// Join, leave or inspect the cluster
@@ -125,7 +133,7 @@ pub(crate) enum Command {
     /// SIGUSR2 and SIGWINCH go only to its own process. The command keeps running while the node
     /// restarts. Exits with the command's code.
     Run(Box<RunArgs>),
-    /// Take the node out of service or put it back; it stays a member, and the state survives a restart
+    /// Take this node or other members out of service, or put them back; the state survives a restart
     #[command(subcommand)]
     Maintenance(MaintenanceCommand),
     /// Run a command on one member at a time, while this node leads an election
@@ -142,7 +150,11 @@ pub(crate) enum Command {
     /// Print the link to the node's web dashboard
     ///
     /// The link contains the operator token, or with --url the token that you have passed. Keep it private.
-    Dashboard,
+    Dashboard {
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
     /// Explain the state of NODE: its own conditions and checks, who suspected it, and when
     ///
     /// Asks NODE for its conditions and checks. Their output needs the control socket or the operator
@@ -215,6 +227,9 @@ pub(crate) enum ClusterCommand {
         /// A node name such as convoke2@10.0.0.7, a host, or an address such as 10.0.0.7:4370
         #[arg(value_name = "NODE", required = true, value_delimiter = ',')]
         targets: Vec<Target>,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
     /// Leave the cluster gracefully and keep running as a single-node cluster
     ///
@@ -224,10 +239,14 @@ pub(crate) enum ClusterCommand {
         /// Leave even if no member has stored this node's latest writes; the cluster loses them
         #[arg(long)]
         force: bool,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
     /// Remove NODE from the cluster, whether or not it is running
     ///
     /// Several nodes are removed together. The command fails if any of them could not be removed.
+    /// One that has already been removed counts as a success.
     ///
     /// A node with quorum asks the voters first. One without quorum refuses, except in a cluster of two.
     ForceLeave {
@@ -240,6 +259,9 @@ pub(crate) enum ClusterCommand {
         /// even if they are the majority. On a node with quorum, this changes nothing.
         #[arg(long)]
         without_quorum: bool,
+        /// Print the result for each name as JSON
+        #[arg(long)]
+        json: bool,
     },
     /// Show the local node's view of the cluster
     Status(StatusArgs),
@@ -247,6 +269,9 @@ pub(crate) enum ClusterCommand {
     Discovery {
         /// Action to perform
         action: DiscoveryArg,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
 }
 
@@ -285,7 +310,7 @@ pub(crate) struct MembersArgs {
     /// List only members in one of these states (comma-separated)
     #[arg(long, value_name = "S", value_delimiter = ',')]
     pub(crate) state: Vec<StateArg>,
-    /// List only members in service with this tag, or stopped ones with --state (repeatable; all must match)
+    /// List only members in service with this tag; with --state, all in those states (repeatable; all must match)
     #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<Tag>,
     /// With --tag, use the members that the node lists, even if it is out of contact
@@ -294,7 +319,7 @@ pub(crate) struct MembersArgs {
     /// List only the members of the voter set
     #[arg(long)]
     pub(crate) voters: bool,
-    /// List the members that were reaped from the member list, and how often each is still dialed
+    /// List the members that were reaped from the member list, and whether each had failed or left
     #[arg(long, conflicts_with_all = ["state", "tags", "voters"])]
     pub(crate) forgotten: bool,
     /// Print JSON
@@ -347,6 +372,9 @@ pub(crate) enum SecretCommand {
         /// Generate an HTTP token, which has no final newline [default if the name of FILE contains "token"]
         #[arg(long)]
         token: bool,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
     /// Replace the secret on all members while the cluster keeps running
     ///
@@ -359,6 +387,9 @@ pub(crate) enum SecretCommand {
     Fingerprint {
         /// Secret file [default: the file that `start` would use]
         file: Option<PathBuf>,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
 }
 
@@ -368,9 +399,18 @@ pub(crate) enum ConfigCommand {
     Check {
         /// File to validate [default: the file and environment that `start` would use]
         file: Option<PathBuf>,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
     /// Show the effective configuration, with the origin of every value
-    Show(Box<StartArgs>),
+    Show {
+        #[command(flatten)]
+        start: Box<StartArgs>,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
     /// Print a commented configuration template with the default values
     Default,
     /// Convert a configuration of Serf, or the node and cluster settings of EMQX 4 or 5
@@ -648,6 +688,8 @@ mod tests {
             "convoke members --tag zone",
             "convoke members --forgotten --state failed",
             "convoke members --forgotten --voters",
+            "convoke monitor --since yesterday",
+            "convoke monitor --since 1h --exec true",
             "convoke demo --nodes 3",
             "convoke demo --nodes 129",
             "convoke start --set node.name",

@@ -13,6 +13,9 @@ pub(crate) struct CaArgs {
     /// Directory of the CA
     #[arg(long, global = true, value_name = "DIR", default_value = "convoke-ca")]
     pub(crate) dir: PathBuf,
+    /// Print JSON
+    #[arg(long, global = true)]
+    pub(crate) json: bool,
     #[command(subcommand)]
     pub(crate) command: CaCommand,
 }

@@ -24,6 +24,12 @@ pub(crate) struct MonitorArgs {
     /// With --json, the default is membership.
     #[arg(long, value_name = "FILTER", default_value = "*", default_value_if("json", "true", "membership"), value_parser = EventFilter::for_stream)]
     pub(crate) filter: EventFilter,
+    /// First print the events of the last T, such as 1h, as far as the agent still has them
+    ///
+    /// It keeps 4,096 membership events and 1,024 changes of leaders, until it stops. It keeps no user events
+    /// or queries.
+    #[arg(long, value_name = "T", value_parser = cli_duration, conflicts_with = "exec")]
+    pub(crate) since: Option<Duration>,
     /// Run this command for each event instead of printing it; its output answers a query
     ///
     /// The command is split into words and run without a shell. It gets the payload, or a membership
@@ -49,12 +55,18 @@ pub(crate) enum TagsCommand {
         /// Tags to set
         #[arg(value_name = "K=V", required = true)]
         tags: Vec<Tag>,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
     /// Delete tags, including configured ones
     Delete {
         /// Keys of the tags to delete
         #[arg(value_name = "KEY", required = true)]
         keys: Vec<String>,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
     /// Print the tags
     List {
@@ -69,8 +81,8 @@ pub(crate) enum KvCommand {
     /// Set a key
     ///
     /// A cluster-wide key needs quorum. The command returns when the write is on the disks of the node and of
-    /// a second member, if one is running. It exits with 75 if nothing has changed for lack of quorum, and
-    /// with 4 if no member has confirmed the write, which may still spread.
+    /// a second member, if one is running. It exits with 4 if the write may have taken effect but is not
+    /// confirmed, and with 75 if nothing has changed for now: repeat it a few times. After 1, that does not help.
     Put {
         /// The key
         #[arg(value_parser = key)]
@@ -84,6 +96,9 @@ pub(crate) enum KvCommand {
         /// Write even without quorum, and wait for no other member
         #[arg(long)]
         without_quorum: bool,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
     /// Print the value of a key; exits 1 if it has none, and 75 if the node cannot tell
     ///
@@ -128,6 +143,9 @@ pub(crate) enum KvCommand {
         /// Write even without quorum, and wait for no other member
         #[arg(long)]
         without_quorum: bool,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
     /// Print the present keys, then `caught up`, then every change, one per line
     Watch {
@@ -160,6 +178,9 @@ pub(crate) enum KvCommand {
         /// Write even without quorum, and wait for no other member
         #[arg(long)]
         without_quorum: bool,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
 }
 
@@ -183,6 +204,9 @@ pub(crate) struct EventArgs {
     /// Send the event even without quorum
     #[arg(long)]
     pub(crate) without_quorum: bool,
+    /// Print JSON
+    #[arg(long)]
+    pub(crate) json: bool,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -218,6 +242,9 @@ pub(crate) struct CallArgs {
     /// How long to wait for the response
     #[arg(long, value_name = "T", default_value = "5s", value_parser = cli_duration)]
     pub(crate) timeout: Duration,
+    /// Print JSON
+    #[arg(long)]
+    pub(crate) json: bool,
 }
 
 #[derive(Clone, Debug, Args)]

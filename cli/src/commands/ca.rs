@@ -8,7 +8,9 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use convoke::ca::Authority;
 use convoke_core::NodeName;
+use serde_json::json;
 
+use super::{print_json, print_result};
 use crate::args::{CaArgs, CaCommand};
 use crate::model::rfc3339;
 
@@ -17,23 +19,16 @@ pub(super) fn run(args: &CaArgs, out: &mut dyn Write) -> anyhow::Result<()> {
     match &args.command {
         CaCommand::Init { valid_for } => {
             let fingerprint = Authority::create(dir, *valid_for)?.fingerprint();
-            let [ca, crl, key] = ["ca.pem", "crl.pem", "ca.key"].map(|name| dir.join(name));
-            writeln!(out, "Created CA {fingerprint} in {}.", dir.display())?;
-            writeln!(
-                out,
-                "  {}: copy it to every node, as security.ca",
-                ca.display()
-            )?;
-            writeln!(
-                out,
-                "  {}: copy it to every node, as security.crl",
-                crl.display()
-            )?;
-            writeln!(
-                out,
-                "  {}: keep it private, and off the nodes",
-                key.display()
-            )?;
+            let [ca, crl, key] = ["ca.pem", "crl.pem", "ca.key"].map(|name| show(&dir.join(name)));
+            let text = format!(
+                "Created CA {fingerprint} in {}.\n  \
+                 {ca}: copy it to every node, as security.ca\n  \
+                 {crl}: copy it to every node, as security.crl\n  \
+                 {key}: keep it private, and off the nodes",
+                dir.display()
+            );
+            let result = json!({"fingerprint": fingerprint, "ca": ca, "crl": crl, "key": key});
+            print_result(out, args.json, &result, text)
         }
         CaCommand::Issue {
             nodes,
@@ -41,7 +36,8 @@ pub(super) fn run(args: &CaArgs, out: &mut dyn Write) -> anyhow::Result<()> {
             valid_for,
             force,
         } => {
-            issue(&Authority::open(dir)?, nodes, to, *valid_for, *force, out)?;
+            let authority = Authority::open(dir)?;
+            issue(&authority, nodes, to, *valid_for, *force, args.json, out)
         }
         CaCommand::Revoke { target, cert } => {
             let authority = Authority::open(dir)?;
@@ -56,15 +52,20 @@ pub(super) fn run(args: &CaArgs, out: &mut dyn Write) -> anyhow::Result<()> {
                 1 => "Revoked 1 certificate".to_owned(),
                 count => format!("Revoked {count} certificates"),
             };
-            let crl = dir.join("crl.pem");
-            writeln!(
+            let crl = show(&dir.join("crl.pem"));
+            let text = format!("{done}. Copy {crl} to security.crl on every node.");
+            print_result(
                 out,
-                "{done}. Copy {} to security.crl on every node.",
-                crl.display()
-            )?;
+                args.json,
+                &json!({"revoked": revoked, "crl": crl}),
+                text,
+            )
         }
     }
-    Ok(())
+}
+
+fn show(path: &Path) -> String {
+    path.display().to_string()
 }
 
 fn issue(
@@ -73,6 +74,7 @@ fn issue(
     to: &Path,
     lifetime: Duration,
     force: bool,
+    json: bool,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     let files =
@@ -85,16 +87,25 @@ fn issue(
         );
     }
     fs::create_dir_all(to).with_context(|| format!("cannot create {}", to.display()))?;
+    let mut results = Vec::new();
     for node in nodes {
-        let ([cert, key], issued) = (files(node), authority.issue(node, lifetime)?);
+        let [cert, key] = files(node);
+        let issued = authority.issue(node, lifetime)?;
         issued.write(&cert, &key)?;
-        writeln!(
-            out,
-            "Issued a certificate for {node}, valid until {}.",
-            rfc3339(issued.expires)
-        )?;
-        writeln!(out, "  {}: security.cert", cert.display())?;
-        writeln!(out, "  {}: security.key", key.display())?;
+        let [cert, key] = [cert, key].map(|file| show(&file));
+        let expires = rfc3339(issued.expires);
+        if json {
+            results.push(json!({"node": node, "expires": expires, "cert": cert, "key": key}));
+        } else {
+            writeln!(
+                out,
+                "Issued a certificate for {node}, valid until {expires}."
+            )?;
+            writeln!(out, "  {cert}: security.cert\n  {key}: security.key")?;
+        }
+    }
+    if json {
+        print_json(out, &results)?;
     }
     Ok(())
 }

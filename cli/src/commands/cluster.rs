@@ -1,11 +1,12 @@
-//! `convoke cluster`: joins, leaves and removals. Each prints a fixed message, then the status.
+//! `convoke cluster`: joins, leaves and removals. Each prints a fixed message and the status, or the
+//! answer of the API as JSON.
 
 use std::io::Write;
 
 use anyhow::ensure;
 
 use super::interruption::warn_that_it_continues;
-use super::{Wanted, footer, force_leave, join, listing, status};
+use super::{Wanted, footer, force_leave, join, listing, print_json, report_problem, status};
 use crate::args::{ClusterCommand, DiscoveryArg, MemberArg};
 use crate::client::Client;
 use crate::model::{
@@ -20,10 +21,13 @@ pub(super) async fn run(
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     match command {
-        ClusterCommand::Join { targets } => {
+        ClusterCommand::Join { targets, json } => {
             let client = wanted.client().await?;
             warn_that_it_continues("join")?;
             let (done, status) = join::run(&client, targets).await?;
+            if *json {
+                return print_json(out, &done);
+            }
             print(
                 &client,
                 out,
@@ -32,46 +36,58 @@ pub(super) async fn run(
                 "Join the cluster successfully.",
             )
         }
-        ClusterCommand::Leave { force } => {
+        ClusterCommand::Leave { force, json } => {
             let client = wanted.client().await?;
             warn_that_it_continues("leave")?;
             let query = if *force { "?force=true" } else { "" };
             let path = format!("/v1/cluster/leave{query}");
             let done = client.post(&path, &serde_json::json!({})).await?;
+            if *json {
+                return print_json(out, &done);
+            }
             report(&client, out, &done, "Leave the cluster successfully.").await
         }
         ClusterCommand::ForceLeave {
             targets,
             without_quorum,
-        } => {
-            let targets = &MemberArg::names(targets)?;
-            let client = wanted.client().await?;
-            warn_that_it_continues("removal")?;
-            let before: Status = client.get("/v1/status").await?;
-            let force_leave::Results {
-                done,
-                removed,
-                failures,
-            } = force_leave::run(&client, targets, *without_quorum).await?;
-            if let Some(done) = &done {
-                let line = "Remove the node from cluster successfully.";
-                report(&client, out, done, line).await?;
-            }
-            if let Some(way_back) = force_leave::way_back(&removed, &before.running_nodes) {
-                writeln!(out, "{way_back}")?;
-            }
-            ensure!(
-                failures.is_empty(),
-                "not every member was removed\n{}",
-                failures.join("\n")
-            );
-            Ok(())
-        }
+            json,
+        } => remove(targets, *without_quorum, *json, wanted, out).await,
         ClusterCommand::Status(args) => status::run(args, wanted, out).await,
-        ClusterCommand::Discovery { action } => {
-            discovery(*action, &wanted.client().await?, out).await
+        ClusterCommand::Discovery { action, json } => {
+            discovery(*action, *json, &wanted.client().await?, out).await
         }
     }
+}
+
+async fn remove(
+    targets: &[MemberArg],
+    without_quorum: bool,
+    json: bool,
+    wanted: &Wanted,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    let targets = &MemberArg::names(targets)?;
+    let client = wanted.client().await?;
+    warn_that_it_continues("removal")?;
+    let before: Status = client.get("/v1/status").await?;
+    let results = force_leave::run(&client, targets, without_quorum).await?;
+    if json {
+        print_json(out, &results.outcomes)?;
+    } else if let Some(done) = &results.done {
+        let line = "Remove the node from cluster successfully.";
+        report(&client, out, done, line).await?;
+    }
+    match force_leave::way_back(&results.removed, &before.running_nodes) {
+        Some(way_back) if json => report_problem(&way_back),
+        Some(way_back) => writeln!(out, "{way_back}")?,
+        None => {}
+    }
+    ensure!(
+        results.failures.is_empty(),
+        "not every member was removed\n{}",
+        results.failures.join("\n")
+    );
+    Ok(())
 }
 
 async fn report(
@@ -91,8 +107,11 @@ fn print(
     status: &Status,
     line: &str,
 ) -> anyhow::Result<()> {
-    if !done.changed {
+    if !done.changed && done.notes.is_empty() {
         return Ok(writeln!(out, "Ignore.")?);
+    }
+    if !done.changed {
+        return notes(out, done);
     }
     writeln!(out, "{line}\n{}", status::line(status))?;
     notes(out, done)?;
@@ -104,6 +123,7 @@ fn print(
 
 async fn discovery(
     action: DiscoveryArg,
+    json: bool,
     client: &Client,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
@@ -115,6 +135,9 @@ async fn discovery(
     let mut done: Done = client
         .post("/v1/cluster/discovery", &DiscoveryRequest { action })
         .await?;
+    if json {
+        return print_json(out, &done);
+    }
     // The first note of a lookup names every seed.
     if listing::is_shortened(&done.seeds)
         && let Some(note) = done.notes.first_mut()

@@ -4,10 +4,12 @@ use std::io::Write;
 use std::path::Path;
 
 use anyhow::Context as _;
+use serde_json::{Value, json};
 
+use super::{print_json, print_result};
 use crate::agent::preflight;
 use crate::args::{ConfigCommand, StartArgs};
-use crate::config::{self, ConfigError, Effective, Problem, Sources};
+use crate::config::{self, ConfigError, Effective, Problem, Shown, Sources};
 use crate::exit::Exit;
 use crate::host::environment::Environment;
 use crate::host::logging::{print_error, print_warning};
@@ -15,39 +17,47 @@ use crate::host::paths::Places;
 
 pub(super) fn run(command: &ConfigCommand, out: &mut dyn Write) -> anyhow::Result<()> {
     match command {
-        ConfigCommand::Check { file: Some(file) } => {
+        ConfigCommand::Check {
+            file: Some(file),
+            json,
+        } => {
             let effective = config::check_file(file).map_err(Exit::from)?;
-            check(&effective, None)?;
-            Ok(writeln!(out, "{} is valid.", file.display())?)
+            let result = check(&effective, None)?;
+            print_result(out, *json, &result, format!("{} is valid.", file.display()))
         }
-        ConfigCommand::Check { file: None } => {
+        ConfigCommand::Check { file: None, json } => {
             let effective = load(&StartArgs::default())?;
-            check(&effective, Some(&Places::of_process().secret_file()))?;
+            let result = check(&effective, Some(&Places::of_process().secret_file()))?;
             let file = effective
                 .file
                 .as_deref()
                 .map_or_else(|| "no file".into(), Path::to_string_lossy);
-            Ok(writeln!(
-                out,
-                "The configuration is valid (environment and {file})."
-            )?)
+            let text = format!("The configuration is valid (environment and {file}).");
+            print_result(out, *json, &result, text)
         }
-        ConfigCommand::Show(args) => {
-            let effective = load(args)?;
+        ConfigCommand::Show { start, json } => {
+            let effective = load(start)?;
             effective.warnings.iter().for_each(warn);
-            Ok(write!(
-                out,
-                "{}",
-                config::show(&effective, &Places::of_process())
-            )?)
+            let places = Places::of_process();
+            if !json {
+                return Ok(write!(out, "{}", config::show(&effective, &places))?);
+            }
+            let keys = config::shown(&effective, &places).into_iter().map(to_json);
+            print_json(out, &keys.collect::<anyhow::Result<Vec<_>>>()?)
         }
         ConfigCommand::Import { file } => import(file, out),
         ConfigCommand::Default => Ok(write!(out, "{}", config::template())?),
     }
 }
 
-/// Prints the warnings. Fails on what a start would refuse.
-fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<(), Exit> {
+fn to_json(Shown { key, value, origin }: Shown) -> anyhow::Result<Value> {
+    let value = value.map(|it| it.parse::<toml::Value>()).transpose();
+    let value = value.with_context(|| format!("cannot write {key} as JSON"))?;
+    Ok(json!({"key": key, "value": value, "origin": origin}))
+}
+
+/// Prints the warnings, and returns the result for `--json`. Fails on what a start would refuse.
+fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<Value, Exit> {
     effective.warnings.iter().for_each(warn);
     let findings = preflight::run(effective, default_secret);
     // Without a file argument, the check is of a start on this host and by this user.
@@ -56,10 +66,13 @@ fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<(), Exi
     let (fatal, warnings): (Vec<_>, Vec<_>) = findings.warnings.into_iter().partition(is_fatal);
     warnings.iter().for_each(warn);
     let problems = [findings.errors, fatal].concat();
-    match problems.is_empty() {
-        true => Ok(()),
-        false => Err(ConfigError::new(problems).into()),
+    if !problems.is_empty() {
+        return Err(ConfigError::new(problems).into());
     }
+    let warnings = effective.warnings.iter().chain(&warnings);
+    let warnings: Vec<_> = warnings.map(ToString::to_string).collect();
+    let file = effective.file.as_deref().map(Path::to_string_lossy);
+    Ok(json!({"valid": true, "file": file, "warnings": warnings}))
 }
 
 fn warn(warning: &Problem) {

@@ -6,12 +6,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 use anyhow::Context as _;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::Wanted;
+use super::{Wanted, print_result};
 use crate::client::Channel;
 use crate::host::token::Token;
 use crate::model::Details;
 
-pub(super) async fn run(wanted: &Wanted, out: &mut dyn Write) -> anyhow::Result<()> {
+pub(super) async fn run(json: bool, wanted: &Wanted, out: &mut dyn Write) -> anyhow::Result<()> {
     let node = wanted.channel().await?;
     // With --url, this also proves the token.
     let details: Details = node.get("/v1/node").await?;
@@ -34,7 +34,7 @@ pub(super) async fn run(wanted: &Wanted, out: &mut dyn Write) -> anyhow::Result<
             link(&node.to_string(), token)
         }
     };
-    Ok(writeln!(out, "{link}")?)
+    print_result(out, json, &serde_json::json!({"url": link}), &link)
 }
 
 /// Where a client on this host reaches a listener.

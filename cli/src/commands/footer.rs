@@ -40,9 +40,10 @@ fn may_advise(error: &anyhow::Error, command: &Command) -> bool {
         (Some("removed"), _) => true,
         (Some("missing-token" | "wrong-token" | "read-only-token" | "service-token"), _)
         | (_, Command::Cluster(ClusterCommand::Status(_))) => false,
-        (_, Command::Health(_) | Command::Cluster(_) | Command::Secret(_) | Command::Stop(_)) => {
-            is_from_node
-        }
+        (
+            _,
+            Command::Health(_) | Command::Cluster(_) | Command::Secret(_) | Command::Stop { .. },
+        ) => is_from_node,
         _ => false,
     }
 }

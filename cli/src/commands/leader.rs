@@ -8,7 +8,7 @@ use convoke::elections::{ElectionName, LEASE_MAX};
 use hyper::Method;
 
 use super::monitor::{Events, Interrupt};
-use super::{Wanted, print_json, table};
+use super::{Wanted, print_json, print_result, table};
 use crate::args::LeaderArgs;
 use crate::client::{Client, Url};
 use crate::exit::{Code, Exit, problem};
@@ -32,7 +32,7 @@ pub(super) async fn run(
         return raise_floor(token, args, &client, out).await;
     }
     let shown = match &args.name {
-        Some(name) if args.step_down => step_down(name, &client, out).await,
+        Some(name) if args.step_down => step_down(name, args.json, &client, out).await,
         _ if args.watch => watch(args, &client, out).await,
         Some(name) => show_one(args, name, &client, out).await,
         None => show_all(args, &client, out).await,
@@ -74,11 +74,13 @@ fn read_url(args: &LeaderArgs, route: &str, segments: &[&str]) -> Url {
 
 async fn step_down(
     name: &ElectionName,
+    json: bool,
     client: &Client,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     let url = Url::new("/v1/elections", &[name.as_str()]);
-    let Leader { holder, token, .. } = client.get(url.as_str()).await?;
+    let former: Leader = client.get(url.as_str()).await?;
+    let Leader { holder, token, .. } = former.clone();
     let url = Url::new("/v1/elections", &[name.as_str(), "resign"]).with("token", [token]);
     let asked = client.post_bytes(&url, Vec::new(), Duration::ZERO).await;
     asked.with_context(|| format!("cannot ask {holder} to step down"))?;
@@ -101,7 +103,8 @@ async fn step_down(
     ended
         .unwrap_or_else(|_| Err(Exit::error(Code::Timeout, timed_out)))
         .with_context(|| format!("{holder} was asked to step down, but may not have done so"))?;
-    Ok(writeln!(out, "{holder} has stepped down from {name}")?)
+    let text = format!("{holder} has stepped down from {name}");
+    print_result(out, json, &former, text)
 }
 
 async fn raise_floor(

@@ -45,8 +45,10 @@ mod tags;
 mod top;
 pub(crate) mod watch;
 mod why;
+mod write;
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::io::{self, Write};
 
 use anyhow::Context as _;
@@ -100,10 +102,10 @@ fn dispatch(command: Command, wanted: &Wanted) -> anyhow::Result<()> {
                 simulate::Stop::on_interrupt().context("cannot install the Ctrl-C handler")?;
             simulate::run(&args, &simulate::Plan::simulate, &stop, out)
         }
-        Command::Stop(args) => block_on(stop::run(&args, wanted, out)),
+        Command::Stop { args, json } => block_on(stop::run(&args, json, wanted, out)),
         Command::Health(args) => block_on(health::run(&args, wanted, out)),
         Command::Top => block_on(top::run(wanted)),
-        Command::Dashboard => block_on(dashboard::run(wanted, out)),
+        Command::Dashboard { json } => block_on(dashboard::run(json, wanted, out)),
         Command::Cluster(command) => block_on(cluster::run(&command, wanted, out)),
         Command::Members(args) => block_on(members::run(&args, wanted, out)),
         Command::Monitor(args) => block_on(monitor::run(&args, wanted, out)),
@@ -204,4 +206,17 @@ fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result
 fn print_json<T: serde::Serialize>(out: &mut dyn Write, value: &T) -> anyhow::Result<()> {
     let text = serde_json::to_string_pretty(value).context("cannot write JSON")?;
     Ok(writeln!(out, "{}", escape::json(&text))?)
+}
+
+/// Prints a result as `value` with `--json`, and otherwise as `text` and a line feed.
+fn print_result(
+    out: &mut dyn Write,
+    json: bool,
+    value: &impl serde::Serialize,
+    text: impl Display,
+) -> anyhow::Result<()> {
+    if json {
+        return print_json(out, value);
+    }
+    Ok(writeln!(out, "{text}")?)
 }

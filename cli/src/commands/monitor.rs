@@ -15,15 +15,16 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::timeout;
 
 use super::exec::Exec;
-use super::{Wanted, payload};
+use super::{Wanted, payload, report};
 use crate::args::MonitorArgs;
 use crate::client::{Client, Url};
+use crate::config::show_duration;
 use crate::exit::problem;
 use crate::host::orphans;
 use crate::host::supervision::is_ignored;
 use crate::model::services::USER_EVENTS_MISSED;
 use crate::model::stream::StreamEvent;
-use crate::model::{Detail, EventObject};
+use crate::model::{Detail, EventObject, OPENED, OVERFLOW, STARTED};
 use crate::text::escape;
 
 /// Size limit of one line of the event stream.
@@ -48,17 +49,19 @@ pub(super) async fn run(
         .as_ref()
         .map(|program| Exec::new(&client, program, args));
     let url = Url::new("/v1/events", &[]).with("filter", [&args.filter]);
+    let url = url.with("since", args.since.map(show_duration));
     let url = url.with(
         "reply",
         (exec.is_some() && args.filter.has_queries()).then_some(true),
     );
     let mut events = Events::new(client.stream(Method::GET, &url, Vec::new()).await?);
     while let Some((event, json)) = interrupt
-        .or(events.expect_next(&client))
+        .or(events.expect_next::<EventObject>(&client))
         .await
         .transpose()?
     {
         match &exec {
+            _ if event.event == OPENED => report(&beginning(&event.detail)),
             Some(exec) => exec.handle(event),
             None if args.json => writeln!(out, "{}", escape::json(&json))?,
             None => writeln!(out, "{}", escape::line(&human(&event)))?,
@@ -66,6 +69,17 @@ pub(super) async fn run(
         out.flush()?;
     }
     Ok(())
+}
+
+/// Says where the events of `--since` begin.
+fn beginning(opened: &Detail) -> String {
+    let reason = match opened.reason.as_deref() {
+        Some(STARTED) => ", when the agent started",
+        Some(OVERFLOW) => ", because the agent keeps only the latest",
+        _ => "",
+    };
+    let since = opened.since.as_deref().unwrap_or_default();
+    format!("the events begin at {since}{reason}")
 }
 
 /// SIGINT and SIGTERM, which end a streaming command cleanly.
@@ -266,6 +280,7 @@ pub(super) fn human(event: &EventObject) -> String {
     if let Some(reason) = &event.detail.not_serving {
         line += &format!("  not serving: {reason}");
     }
+    line += &of_tag_change(&event.detail);
     if let Some(incarnation) = incarnation {
         line += &format!("  incarnation {incarnation}");
     }
@@ -298,6 +313,21 @@ pub(super) fn human(event: &EventObject) -> String {
         detail => line += &of_partition(detail),
     }
     line.trim_end().to_owned()
+}
+
+fn of_tag_change(detail: &Detail) -> String {
+    let mut text = String::new();
+    if let Some(reason) = &detail.reason
+        && detail.reason != detail.not_serving
+    {
+        text += &format!("  {reason}");
+    }
+    for (label, keys) in [("set", &detail.tags_set), ("removed", &detail.tags_removed)] {
+        if !keys.is_empty() {
+            text += &format!("  {label}: {}", keys.join(","));
+        }
+    }
+    text
 }
 
 fn of_partition(detail: &Detail) -> String {
@@ -379,5 +409,27 @@ mod tests {
             human(&event),
             "2026-11-22T17:02:11.120Z  member failed       a@10.0.0.1  incarnation 7  port unreachable"
         );
+    }
+
+    #[test]
+    fn a_change_of_tags_has_its_reason_once_and_its_keys() {
+        for (reason, not_serving, expected) in [
+            ("check-failing", None, "check-failing"),
+            (
+                "maintenance",
+                Some("maintenance"),
+                "not serving: maintenance",
+            ),
+        ] {
+            let detail = Detail {
+                reason: Some(reason.into()),
+                not_serving: not_serving.map(Into::into),
+                tags_removed: vec!["api_port".into(), "web_port".into()],
+                ..Detail::default()
+            };
+            let line = human(&EventObject::unnumbered("tags_changed", detail));
+            let end = format!("tags changed        {expected}  removed: api_port,web_port");
+            assert!(line.ends_with(&end), "{line}");
+        }
     }
 }

@@ -9,8 +9,9 @@ use anyhow::anyhow;
 use convoke::secret::Keyring;
 use convoke::{Secret, identity};
 use rustix::process::geteuid;
+use serde_json::json;
 
-use super::{Wanted, block_on, config, rotate};
+use super::{Wanted, block_on, config, print_json, print_result, rotate};
 use crate::args::{SecretCommand, StartArgs};
 
 pub(super) fn run(
@@ -19,13 +20,17 @@ pub(super) fn run(
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     match command {
-        SecretCommand::Generate { out: file, token } => generate(file.as_deref(), *token, out),
+        SecretCommand::Generate {
+            out: file,
+            token,
+            json,
+        } => generate(file.as_deref(), *token, *json, out),
         SecretCommand::Rotate(args) => block_on(rotate::run(args, wanted, out)),
-        SecretCommand::Fingerprint { file } => show_fingerprint(file.as_deref(), out),
+        SecretCommand::Fingerprint { file, json } => show_fingerprint(file.as_deref(), *json, out),
     }
 }
 
-fn show_fingerprint(file: Option<&Path>, out: &mut dyn Write) -> anyhow::Result<()> {
+fn show_fingerprint(file: Option<&Path>, json: bool, out: &mut dyn Write) -> anyhow::Result<()> {
     let file = match file {
         Some(file) => file.to_path_buf(),
         None => config::load(&StartArgs::default())?
@@ -34,16 +39,23 @@ fn show_fingerprint(file: Option<&Path>, out: &mut dyn Write) -> anyhow::Result<
             .secret_path(),
     };
     let keyring = Keyring::load(&file)?;
-    Ok(writeln!(
+    let fingerprint = identity::fingerprint(keyring.active());
+    print_result(
         out,
-        "{}",
-        identity::fingerprint(keyring.active())
-    )?)
+        json,
+        &json!({"fingerprint": fingerprint}),
+        &fingerprint,
+    )
 }
 
 /// A secret ends with a newline, so that another secret can be appended for a rotation. A token
 /// does not: Kubernetes passes a file's bytes on untrimmed, and a header cannot hold a newline.
-fn generate(file: Option<&Path>, is_token: bool, out: &mut dyn Write) -> anyhow::Result<()> {
+fn generate(
+    file: Option<&Path>,
+    is_token: bool,
+    json: bool,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
     let name = file.and_then(Path::file_name).unwrap_or_default();
     let (kind, end) = match is_token || name.to_string_lossy().to_lowercase().contains("token") {
         true => ("token", ""),
@@ -51,14 +63,15 @@ fn generate(file: Option<&Path>, is_token: bool, out: &mut dyn Write) -> anyhow:
     };
     let text = Secret::generate().to_text() + end;
     let Some(file) = file else {
+        if json {
+            return print_json(out, &json!({"kind": kind, "value": text.trim_end()}));
+        }
         return Ok(out.write_all(text.as_bytes())?);
     };
     write(file, &text).map_err(|error| write_error(file, &error))?;
-    Ok(writeln!(
-        out,
-        "Wrote the {kind} to {} (mode 0600). Copy it to every node.",
-        file.display()
-    )?)
+    let file = file.to_string_lossy();
+    let text = format!("Wrote the {kind} to {file} (mode 0600). Copy it to every node.");
+    print_result(out, json, &json!({"kind": kind, "file": file}), text)
 }
 
 /// An existing file is never overwritten: it may be the only copy of a cluster's secret. The file is written
@@ -108,13 +121,13 @@ mod tests {
     fn a_generated_file_is_a_valid_secret_and_is_never_overwritten() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("secret");
-        generate(Some(&file), false, &mut Vec::new()).unwrap();
+        generate(Some(&file), false, false, &mut Vec::new()).unwrap();
         assert_eq!(
             fs::metadata(&file).unwrap().permissions().mode() & 0o777,
             0o600
         );
         let first = Secret::load(&file).unwrap();
-        let again = generate(Some(&file), false, &mut Vec::new())
+        let again = generate(Some(&file), false, false, &mut Vec::new())
             .unwrap_err()
             .to_string();
         assert!(again.contains("choose another file"), "{again}");
@@ -131,7 +144,7 @@ mod tests {
             ("convoke-read.token", false, ""),
         ] {
             let file = folder.path().join(name);
-            generate(Some(&file), is_token, &mut Vec::new()).unwrap();
+            generate(Some(&file), is_token, false, &mut Vec::new()).unwrap();
             assert_eq!(&fs::read_to_string(file).unwrap()[64..], end, "{name}");
         }
     }
@@ -143,7 +156,7 @@ mod tests {
             let file = folder.path().join(name);
             write(&file, &secret.to_text()).unwrap();
             let mut text = Vec::new();
-            show_fingerprint(Some(&file), &mut text).unwrap();
+            show_fingerprint(Some(&file), false, &mut text).unwrap();
             String::from_utf8(text).unwrap()
         };
         let (one, other) = (Secret::generate(), Secret::generate());
@@ -158,7 +171,7 @@ mod tests {
     fn a_printed_secret_is_valid_and_differs_each_time() {
         let print = || {
             let mut text = Vec::new();
-            generate(None, false, &mut text).unwrap();
+            generate(None, false, false, &mut text).unwrap();
             String::from_utf8(text).unwrap()
         };
         assert!(print().trim_end().parse::<Secret>().is_ok());

@@ -6,9 +6,10 @@ use std::time::Duration;
 use anyhow::Context as _;
 use procfs_core::FromRead as _;
 use procfs_core::process::Stat;
+use serde_json::json;
 use tokio::time::{sleep, timeout};
 
-use super::Wanted;
+use super::{Wanted, print_result};
 use crate::args::StopArgs;
 use crate::client::{Channel, Url};
 use crate::exit::{self, Code, Exit};
@@ -18,6 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 pub(super) async fn run(
     args: &StopArgs,
+    json: bool,
     wanted: &Wanted,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
@@ -45,7 +47,8 @@ pub(super) async fn run(
         );
         Exit::error(Code::Timeout, message)
     })??;
-    Ok(writeln!(out, "Node {name} is stopped.")?)
+    let result = json!({"node": name, "stopped": true});
+    print_result(out, json, &result, format!("Node {name} is stopped."))
 }
 
 /// Whether the node is still running. If its process is visible in `/proc`, that decides, so that a

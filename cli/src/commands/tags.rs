@@ -19,21 +19,24 @@ pub(super) async fn run(
 ) -> anyhow::Result<()> {
     let client = wanted.client().await?;
     let mut request = TagsRequest::default();
+    let (TagsCommand::Set { json, .. }
+    | TagsCommand::Delete { json, .. }
+    | TagsCommand::List { json }) = command;
     let tags: BTreeMap<String, String> = match command {
-        TagsCommand::Set { tags } => {
+        TagsCommand::Set { tags, .. } => {
             request.set = tags.into_iter().map(|tag| (tag.key, tag.value)).collect();
             warn_of_mistaken_ports(&request.set);
             client.post("/v1/tags", &request).await?
         }
-        TagsCommand::Delete { keys } => {
+        TagsCommand::Delete { keys, .. } => {
             request.delete = keys;
             client.post("/v1/tags", &request).await?
         }
-        TagsCommand::List { json } => match client.get("/v1/tags").await? {
-            tags if json => return print_json(out, &tags),
-            tags => tags,
-        },
+        TagsCommand::List { .. } => client.get("/v1/tags").await?,
     };
+    if json {
+        return print_json(out, &tags);
+    }
     for (key, value) in tags {
         writeln!(out, "{}={}", escape::line(&key), escape::line(&value))?;
     }

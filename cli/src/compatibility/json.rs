@@ -313,6 +313,7 @@ fn assert_event(event: Event, name: &str, fields: &Value) {
         seq: 3,
         at: UNIX_EPOCH,
         since: Some(UNIX_EPOCH),
+        change: Default::default(),
         event,
     };
     let object = json!(EventObject::of(&notice));

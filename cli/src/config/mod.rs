@@ -47,7 +47,7 @@ pub(crate) use key::is_reloadable;
 pub(crate) use kinds::{Hidden, Tag, cli_duration, cli_lease, cli_name};
 pub(crate) use origin::Origin;
 pub(crate) use settings::Settings;
-pub(crate) use template::{show, template};
+pub(crate) use template::{Shown, show, shown, template};
 pub(crate) use value::{Parse, Raw, show_duration};
 
 use crate::host::environment::Environment;

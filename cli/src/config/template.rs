@@ -73,21 +73,35 @@ fn wrap(doc: &str) -> Vec<String> {
     lines
 }
 
-/// One line per key, as `key = value  # origin`. An unset key shows the value that the node will
-/// compute. A key without any value is commented out, so that the output is valid TOML.
-pub(crate) fn show(effective: &Effective, places: &Places) -> String {
+/// A key of the effective configuration.
+pub(crate) struct Shown {
+    pub(crate) key: &'static str,
+    /// As TOML, without credentials. For an unset key, it is the value that the node will compute, if any.
+    pub(crate) value: Option<String>,
+    pub(crate) origin: String,
+}
+
+/// Every key, in the order of the template.
+pub(crate) fn shown(effective: &Effective, places: &Places) -> Vec<Shown> {
     let mut settings = effective.settings.clone();
-    let line = |key: &Key| {
-        let value = (key.field)(&mut settings)
+    let of = |key: &Key| Shown {
+        key: key.path,
+        value: (key.field)(&mut settings)
             .show_redacted()
-            .or_else(|| computed(key.path, &effective.settings, places));
-        let left = value.map_or_else(
-            || format!("# {} (not set)", key.path),
-            |value| format!("{} = {value}", key.path),
-        );
-        (left, effective.origin(key.path).to_string())
+            .or_else(|| computed(key.path, &effective.settings, places)),
+        origin: effective.origin(key.path).to_string(),
     };
-    let lines: Vec<(String, String)> = key::all().iter().map(line).collect();
+    key::all().iter().map(of).collect()
+}
+
+/// One line per key, as `key = value  # origin`. A key without any value is commented out, so that the output
+/// is valid TOML.
+pub(crate) fn show(effective: &Effective, places: &Places) -> String {
+    let line = |Shown { key, value, origin }| match value {
+        Some(value) => (format!("{key} = {value}"), origin),
+        None => (format!("# {key} (not set)"), origin),
+    };
+    let lines: Vec<_> = shown(effective, places).into_iter().map(line).collect();
     let width = lines
         .iter()
         .map(|(left, _)| left.chars().count())

@@ -18,6 +18,13 @@ use super::services::PayloadFields;
 use super::status::policy;
 use super::{hundredths, rfc3339};
 
+/// The event with which a stream may begin.
+pub(crate) const OPENED: &str = "opened";
+/// The `reason` of that event if the agent has started later than the stream was to begin.
+pub(crate) const STARTED: &str = "started";
+/// The same if it no longer has the earlier events.
+pub(crate) const OVERFLOW: &str = "overflow";
+
 /// One event of `/v1/events` and `monitor --json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct EventObject {
@@ -46,6 +53,16 @@ pub(crate) struct Detail {
     /// `maintenance` or `unready`: the member has these tags, but is in no answer by tag or service.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) not_serving: Option<String>,
+    /// For `tags_changed`: `maintenance`, `maintenance-ended`, `unready`, `ready`, `check-failing` or
+    /// `check-recovered`. For `opened`: `started` or `overflow`, if earlier events are missing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reason: Option<String>,
+    /// The keys of the tags that are new or have another value.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) tags_set: Vec<String>,
+    /// The keys of the tags that are gone.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) tags_removed: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) kind: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -55,7 +72,7 @@ pub(crate) struct Detail {
     pub(crate) share: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) quorum: Option<bool>,
-    /// When the partition began, or when the node went down.
+    /// When the partition began, or when the node went down. For `opened`: the time from which no event is missing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) since: Option<String>,
     /// For a failure: true if the member's port was closed, false if the member was silent.
@@ -102,6 +119,9 @@ impl EventObject {
             event: notice.event.kind().as_str().into(),
             detail: Detail {
                 since: notice.since.map(rfc3339),
+                reason: notice.change.reason.map(|it| it.as_str().to_owned()),
+                tags_set: notice.change.set.clone(),
+                tags_removed: notice.change.removed.clone(),
                 ..detail(&notice.event)
             },
         }

@@ -32,12 +32,14 @@ use jiff::Timestamp;
 
 pub(crate) use self::details::{Details, DiscoveryState, EpmdState, Trouble};
 pub(crate) use self::event_filter::{EventFilter, Interest};
-pub(crate) use self::events::{Detail, EventObject};
+pub(crate) use self::events::{Detail, EventObject, OPENED, OVERFLOW, STARTED};
 pub(crate) use self::operations::{
     DID_YOU_MEAN, DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints,
     NodeRequest, OUTVOTED, RemovalOutcome, RemovalsRequest, SeedStanding, SeedState, UNCONFIRMED,
 };
-pub(crate) use self::status::{Cluster, Forgotten, Member, Partition, Place, Status, place};
+pub(crate) use self::status::{
+    Cluster, Forgotten, ForgottenCounts, Member, Partition, Place, Status, place,
+};
 
 /// Formats a time in UTC, with milliseconds.
 pub(crate) fn rfc3339(at: SystemTime) -> String {

@@ -109,6 +109,7 @@ fn json(event: Event) -> String {
         seq: 3,
         at: SystemTime::UNIX_EPOCH,
         since: None,
+        change: Default::default(),
         event,
     };
     serde_json::to_string(&EventObject::of(&notice)).unwrap()
@@ -185,6 +186,7 @@ fn a_partition_event_has_its_start_time() {
         seq: 3,
         at: SystemTime::UNIX_EPOCH + Duration::from_secs(9),
         since: Some(SystemTime::UNIX_EPOCH + Duration::from_secs(4)),
+        change: Default::default(),
         event: Event::PartitionDetected(partition),
     };
     assert_eq!(

@@ -297,6 +297,42 @@ fn commands_take_short_names_and_addresses_and_filter_members() {
 }
 
 #[test]
+fn commands_for_files_and_settings_print_their_results_as_json() {
+    let home = Home::new();
+    let json = |line: &str| -> serde_json::Value {
+        let (out, _) = home.expect(0, &format!("{line} --json"));
+        out.parse().expect("JSON")
+    };
+    let settings = "node.tags = ['a=1']\n[node.checks.web]\ntcp = '127.0.0.1:80'\n";
+    fs::write(home.path("c.toml"), settings).expect("the folder is writable");
+    let shown = json("config show --config c.toml --set cluster.expect=3");
+    let mut keys = shown.as_array().expect("an array").iter();
+    let expect = serde_json::json!({"key": "cluster.expect", "value": 3, "origin": "flag --set"});
+    assert!(keys.any(|it| *it == expect), "{shown:#}");
+    assert_eq!(json("config check c.toml")["valid"], true);
+
+    assert_eq!(json("secret generate --out secret")["file"], "secret");
+    let (plain, _) = home.expect(0, "secret fingerprint secret");
+    assert_eq!(
+        json("secret fingerprint secret")["fingerprint"],
+        plain.trim()
+    );
+    let token = json("secret generate --token");
+    assert_eq!(token["value"].as_str().map(str::len), Some(64));
+
+    assert_eq!(json("ca init")["ca"], "convoke-ca/ca.pem");
+    assert_eq!(json("ca issue a@h b@h")[1]["cert"], "./b@h.pem");
+    assert_eq!(json("ca revoke a@h")["revoked"], 1);
+
+    let _node = home.start("a", &format!("{NOBODY} --http-listen 127.0.0.1:0"));
+    assert_eq!(json("cluster discovery disable")["changed"], true);
+    assert_eq!(
+        json("dashboard")["url"],
+        home.expect(0, "dashboard").0.trim()
+    );
+}
+
+#[test]
 fn status_as_json_has_exactly_the_documented_keys() {
     let home = Home::new();
     let _node = home.start("a", "");

@@ -1,13 +1,14 @@
 //! Gives up on absent members: reaps failed and left ones, and fails those unseen since a restart.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::merge::Gossip;
 use super::{Engine, KnownPeer};
 use crate::context::decision_log::What;
 use crate::context::output::{Event, MemberEvent};
 use crate::members::absentees::Absentees;
-use crate::model::member::Member;
+use crate::model::member::{Member, State};
 use crate::model::name::NodeId;
 use crate::model::time::Instant;
 use crate::partition::reconnect::{self, Redial, UnseenStep};
@@ -70,6 +71,19 @@ impl Engine {
             };
             (entry, redial)
         })
+    }
+
+    /// The last states of those [`Engine::reaped`] members that were reaped within `period`. The cost does not
+    /// grow with the number of running members.
+    #[doc(hidden)]
+    pub fn reaped_within(&self, now: Instant, period: Duration) -> Vec<State> {
+        let roster = &self.shared.roster;
+        let is_recent = |entry: &&KnownPeer| {
+            let recorded = roster.reaped_members().get(entry.name.id());
+            recorded.is_some_and(|it| now.since(it.listed) < period)
+        };
+        let recent = roster.reaped().map(|(entry, _)| entry).filter(is_recent);
+        recent.map(|entry| entry.standing.state).collect()
     }
 
     /// The record of reaped members, and the members that may vote if the cluster has workers. Store both

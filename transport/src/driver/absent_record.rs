@@ -1,12 +1,14 @@
 //! Decides when the engine's record of reaped members is written, and marks a record that has overflowed.
 
-use convoke_core::absentees::{Absentees, RECORDED_MAX};
-use convoke_core::{ClusterId, Engine, Instant};
+use std::time::{Duration, SystemTime};
+
+use convoke_core::absentees::{self, Absentees, RECORDED_MAX};
+use convoke_core::{ClusterId, Engine, Instant, NodeId, NodeName};
 
 use super::Driver;
 use super::replies::answer;
-use crate::links::shared::command::Reply;
-use crate::storage::absent_file::{AbsentList, AbsentWriter};
+use crate::links::shared::command::{Reaped, Reply};
+use crate::storage::absent_file::{AbsentList, AbsentWriter, Record, StopTimes};
 use crate::storage::cadence;
 
 /// The state of `absent.json`.
@@ -20,6 +22,8 @@ pub(crate) struct AbsentRecord {
     /// The earliest time to write any other change.
     urgent: Instant,
     pub(super) due: Option<Instant>,
+    /// Each write drops the members that the engine no longer records.
+    stopped: StopTimes,
 }
 
 impl AbsentRecord {
@@ -27,17 +31,22 @@ impl AbsentRecord {
     pub(crate) fn restore(
         engine: &mut Engine,
         now: Instant,
-        (stored, voters): (AbsentList, Option<Absentees>),
+        stored: Record,
         writer: Option<AbsentWriter>,
     ) -> Self {
-        let routine = now + (cadence::routine_delay(stored.members.count()) - cadence::DELAY_MIN);
-        engine.restore_reaped(now, stored.members, voters);
+        let routine =
+            now + (cadence::routine_delay(stored.absent.members.count()) - cadence::DELAY_MIN);
+        engine.restore_reaped(now, stored.absent.members, stored.voters);
         Self {
             writer,
-            overflow: stored.overflow.map(|it| (engine.membership().cluster, it)),
+            overflow: stored
+                .absent
+                .overflow
+                .map(|it| (engine.membership().cluster, it)),
             routine,
             urgent: now,
             due: None,
+            stopped: stored.stopped,
         }
     }
 
@@ -56,6 +65,32 @@ impl Driver {
         {
             tracing::warn!(node = %self.shared.name(), "more than {RECORDED_MAX} members are absent, so a secret rotation cannot name them all: force-leave members that are gone for good");
         }
+    }
+
+    /// Call before the view without the member is published.
+    pub(super) fn on_reaped(&mut self, name: &NodeName) {
+        let view = self.publisher.published_view();
+        let member = view.member(name).filter(|it| !it.state.is_running());
+        match member.and_then(|it| it.since.duration_since(SystemTime::UNIX_EPOCH).ok()) {
+            Some(since) => self.absent.stopped.insert(name.id().0, since.as_secs()),
+            None => self.absent.stopped.remove(&name.id().0),
+        };
+    }
+
+    pub(super) fn list_reaped(&self, now: Instant) -> Vec<Reaped> {
+        let time = |seconds| SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(seconds));
+        let record = self.engine.reaped_record().0;
+        let reaped = self.engine.reaped(now).map(|(peer, redial)| {
+            let id = peer.name.id();
+            let at = record.get(id).map_or(now, |it| it.listed);
+            Reaped {
+                peer: peer.clone(),
+                since: self.absent.stopped.get(&id.0).copied().and_then(time),
+                at: SystemTime::UNIX_EPOCH + Duration::from_secs(absentees::seconds(at)),
+                redial,
+            }
+        });
+        reaped.collect()
     }
 
     /// Returns whether the mark is new.
@@ -98,9 +133,15 @@ impl Driver {
         self.absent.due = None;
         self.absent.routine = now + cadence::routine_delay(members.count());
         self.absent.urgent = now + cadence::DELAY_MIN;
+        (self.absent.stopped).retain(|&id, _| members.get(NodeId(id)).is_some());
         if let Some(writer) = &self.absent.writer {
             let cluster = self.engine.membership().cluster;
-            writer.write(cluster, self.absent_list(members.clone()), voters.cloned());
+            let record = Record {
+                absent: self.absent_list(members.clone()),
+                voters: voters.cloned(),
+                stopped: self.absent.stopped.clone(),
+            };
+            writer.write(cluster, record);
         }
     }
 

@@ -119,13 +119,9 @@ impl Driver {
                 }
             }
             Command::Redial(target) => self.dials.restart(&target),
-            Command::ListReaped(reply) => {
-                let record = self.engine.reaped_record().0;
-                let reaped = self.engine.reaped(now).map(|(entry, redial)| {
-                    let at = record.get(entry.name.id()).map_or(now, |it| it.listed);
-                    (entry.clone(), at, redial)
-                });
-                answer(reply, reaped.collect());
+            Command::ListReaped(reply) => answer(reply, self.list_reaped(now)),
+            Command::ReapedWithin(period, reply) => {
+                answer(reply, self.engine.reaped_within(now, period));
             }
             Command::ListAbsent(reply) => answer(reply, self.absent_list(self.engine.absentees())),
             Command::ListAbsentVoters(reply) => answer(reply, self.engine.absent_voters()),

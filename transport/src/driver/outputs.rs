@@ -122,6 +122,7 @@ impl Driver {
                     self.update_bootstrap(now);
                 }
             }
+            Event::MemberForgotten(member) => self.on_reaped(&member.name),
             Event::MemberSuspected(_) => self.dials.expect_silence(now),
             // The next attempt should use a new connection, because the old one is in
             // retransmission backoff.

@@ -3,11 +3,12 @@
 //! A node fetches the record when it joins or rejoins a cluster, when it gains quorum, and once an
 //! hour. It asks two members: a random one, and the longest-running one, which has seen the most.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use convoke_core::{Incarnation, NodeName, Redial, absentees};
+use convoke_core::{Incarnation, NodeName, Redial, State};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
@@ -20,7 +21,7 @@ use crate::links::shared::input::Input;
 use crate::security::Secrets;
 use crate::storage::absent_file::AbsentList;
 use crate::view::publish::Published;
-use crate::view::{MemberView, View};
+use crate::view::{MemberState, MemberView, View};
 
 /// Delay before the first fetch. It doubles after each failed fetch.
 const DELAY_MIN: Duration = Duration::from_millis(50);
@@ -47,6 +48,10 @@ pub struct ReapedMember {
     pub address: SocketAddr,
     /// Its last incarnation.
     pub incarnation: Incarnation,
+    /// Whether it had [failed](MemberState::Failed) or [left](MemberState::Left).
+    pub state: MemberState,
+    /// When it failed or left, to the second. `None` if this node has not recorded that.
+    pub since: Option<SystemTime>,
     /// When it was reaped, to the second.
     pub at: SystemTime,
     /// How often this node still dials it.
@@ -74,15 +79,44 @@ impl Node {
     /// name. It keeps the last 4,096, also across a restart. Empty once the node has stopped. Cancel safe.
     pub async fn reaped_members(&self) -> Vec<ReapedMember> {
         let mut reaped = self.command(Command::ListReaped).await.unwrap_or_default();
-        reaped.sort_by(|a, b| a.0.name.cmp(&b.0.name));
-        let described = reaped.into_iter().map(|(entry, at, redial)| ReapedMember {
-            name: entry.name,
-            address: entry.address,
-            incarnation: entry.standing.life.incarnation,
-            at: SystemTime::UNIX_EPOCH + Duration::from_secs(absentees::seconds(at)),
-            redial,
+        reaped.sort_by(|a, b| a.peer.name.cmp(&b.peer.name));
+        let described = reaped.into_iter().map(|reaped| ReapedMember {
+            name: reaped.peer.name,
+            address: reaped.peer.address,
+            incarnation: reaped.peer.standing.life.incarnation,
+            state: last_state(reaped.peer.standing.state),
+            since: reaped.since,
+            at: reaped.at,
+            redial: reaped.redial,
         });
         described.collect()
+    }
+
+    /// The states of those [`Node::reaped_members`] that were reaped within `period`. Cancel safe.
+    #[doc(hidden)]
+    pub async fn reaped_within(&self, period: Duration) -> Vec<MemberState> {
+        let states = self.command(|reply| Command::ReapedWithin(period, reply));
+        let states = states.await.unwrap_or_default();
+        states.into_iter().map(last_state).collect()
+    }
+
+    /// Those of `names` whose removal this node has recorded. A member may have joined again since. Cancel safe.
+    #[doc(hidden)]
+    pub async fn removed_among<'a>(&self, mut names: Vec<&'a NodeName>) -> Vec<&'a NodeName> {
+        if !names.is_empty() {
+            let (_, tombstones) = self.command(Command::ListFormer).await.unwrap_or_default();
+            let removed: BTreeSet<_> = tombstones.into_iter().map(|(id, _)| id).collect();
+            names.retain(|name| removed.contains(&name.id()));
+        }
+        names
+    }
+}
+
+fn last_state(reaped: State) -> MemberState {
+    if reaped == State::Left {
+        MemberState::Left
+    } else {
+        MemberState::Failed
     }
 }
 

@@ -23,6 +23,13 @@ pub enum ServiceError {
         .0.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ")
     )]
     NotReplicated(Vec<NodeName>),
+    /// The node stopped while the write waited for its disk or for a second copy. The write may have reached
+    /// other members, or may spread after a restart. Repeat it.
+    #[error(
+        "this node stopped before the write was confirmed. It may still spread: repeat it on another member, or \
+         after the restart"
+    )]
+    Interrupted,
     /// For 15 s, the node had no quorum. Nothing has changed. To act anyway,
     /// use [`Kv::without_quorum`](super::Kv::without_quorum) or
     /// [`Node::send_event_without_quorum`](crate::Node::send_event_without_quorum).

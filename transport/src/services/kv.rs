@@ -65,8 +65,8 @@ impl<'a> Kv<'a> {
     ///
     /// # Errors
     /// If the key is invalid or another node's, a size limit would be exceeded, the disk fails, or no member
-    /// [confirms](ServiceError::NotReplicated) the write. Also if the node lacks quorum or the cluster's
-    /// keys, or was removed and waits to be joined again.
+    /// [confirms](ServiceError::NotReplicated) the write before the node [stops](ServiceError::Interrupted). Also
+    /// if the node lacks quorum or the cluster's keys, or was removed and waits to be joined again.
     pub async fn put(
         self,
         key: impl Into<Key>,
@@ -257,13 +257,18 @@ impl<'a> Kv<'a> {
             Ok(Some((result, task.disk.flush(), copy)))
         });
         let (result, flush, copy) = written.await?;
-        flush.done().await?;
+        // The write has taken effect, which `Stopped` would deny.
+        let after_write = |error| match error {
+            ServiceError::Stopped => ServiceError::Interrupted,
+            other => other,
+        };
+        flush.done().await.map_err(after_write)?;
         let Some(copy) = copy else {
             return Ok(result);
         };
         match copy.done().await {
             Err(ServiceError::NotReplicated(_)) if !needs_copy => Ok(result),
-            copied => copied.map(|()| result),
+            copied => copied.map(|()| result).map_err(after_write),
         }
     }
 }

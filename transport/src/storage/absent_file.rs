@@ -2,6 +2,7 @@
 //!
 //! It is a file of its own because a rollback erases the unknown fields of `state.json`.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -38,6 +39,18 @@ impl AbsentList {
     }
 }
 
+/// What a node keeps about the members that are no longer listed.
+#[derive(Debug, Default)]
+pub(crate) struct Record {
+    pub(crate) absent: AbsentList,
+    /// The members that may vote, in a cluster with workers.
+    pub(crate) voters: Option<Absentees>,
+    pub(crate) stopped: StopTimes,
+}
+
+/// When the members that this node has reaped had failed or left, in seconds since 1970, by their ids.
+pub(crate) type StopTimes = BTreeMap<u64, u64>;
+
 /// The content of the file.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct StoredAbsentees {
@@ -46,6 +59,8 @@ pub(crate) struct StoredAbsentees {
     /// The members that may vote, in a cluster with workers. Absent in a file from before 0.1.7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     voters: Option<AbsentList>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    stopped: StopTimes,
 }
 
 impl StoredAbsentees {
@@ -64,12 +79,15 @@ impl StoredAbsentees {
         }
     }
 
-    /// The reaped members and those that may vote, unless they belong to another cluster.
-    pub(crate) fn of(self, cluster: ClusterId) -> (AbsentList, Option<Absentees>) {
-        if self.cluster_id == cluster.to_string() {
-            (self.absent, self.voters.map(|it| it.members))
-        } else {
-            Default::default()
+    /// The record, unless it belongs to another cluster.
+    pub(crate) fn of(self, cluster: ClusterId) -> Record {
+        if self.cluster_id != cluster.to_string() {
+            return Record::default();
+        }
+        Record {
+            absent: self.absent,
+            voters: self.voters.map(|it| it.members),
+            stopped: self.stopped,
         }
     }
 }
@@ -91,11 +109,12 @@ impl AbsentWriter {
         Self { newest, attempted }
     }
 
-    pub(crate) fn write(&self, cluster: ClusterId, absent: AbsentList, voters: Option<Absentees>) {
+    pub(crate) fn write(&self, cluster: ClusterId, record: Record) {
         let record = Arc::new(StoredAbsentees {
             cluster_id: cluster.to_string(),
-            absent,
-            voters: voters.map(|members| AbsentList {
+            absent: record.absent,
+            stopped: record.stopped,
+            voters: record.voters.map(|members| AbsentList {
                 members,
                 overflow: None,
             }),

@@ -20,7 +20,7 @@ use crate::host::runtime::clock::Clock;
 use crate::net::network::Network;
 use crate::setting_names::Setting;
 use crate::view::changes::Changes;
-use crate::view::events::{Notice, Notices, Subscriptions};
+use crate::view::events::{Notice, Notices, Reason, Subscriptions, TagChange};
 use crate::view::members::Members;
 use crate::view::stats::{EventCounts, NodeStats};
 use crate::view::withheld::HeldInstances;
@@ -84,7 +84,9 @@ pub(crate) struct Publisher {
     /// Whether the published view names the owners of keys.
     is_certain: bool,
     entries: Entries,
-    events: Vec<Event>,
+    events: Vec<(Event, TagChange)>,
+    /// The profile in each member's latest [`Event::TagsChanged`] since the last publication.
+    retagged: BTreeMap<NodeId, Arc<Profile>>,
     /// The members that have begun or ceased to run since the last publication.
     flipped: Vec<NodeId>,
     counts: EventCounts,
@@ -153,6 +155,7 @@ impl Publisher {
             is_certain: engine.uncertainty().is_none() && engine.has_quorum(),
             entries: Entries::default(),
             events: Vec::new(),
+            retagged: BTreeMap::new(),
             flipped: Vec::new(),
             counts: EventCounts::default(),
             voter_joins: 0,
@@ -194,10 +197,8 @@ impl Publisher {
         };
         let after = member.filter(|it| it.is_present()).map(|it| &it.profile);
         self.changes.note(before.as_ref(), after);
-        if let (Some(before), Some(after)) = (&before, after)
-            && self.is_unreported_change(before, after)
-        {
-            self.on_event(Event::TagsChanged(after.clone()));
+        if let (Some(before), Some(after)) = (&before, after) {
+            self.on_renewed(before, after);
         }
         if before.is_some() != after.is_some() {
             self.flipped.push(id);
@@ -212,16 +213,35 @@ impl Publisher {
         }
     }
 
-    /// Whether an answer by tag changes without an event of the engine, which reports only the restarts and
-    /// the new tags of other members.
-    fn is_unreported_change(&self, before: &Arc<Profile>, after: &Arc<Profile>) -> bool {
+    /// Reports what the engine does not: it has events only for the restarts and the new tags of other members.
+    fn on_renewed(&mut self, before: &Arc<Profile>, after: &Arc<Profile>) {
         if Arc::ptr_eq(before, after) || before.instance != after.instance {
-            return false;
+            return;
         }
         if before.tags != after.tags {
-            return after.name == self.local;
+            if after.name == self.local {
+                self.on_event(Event::TagsChanged(after.clone()));
+            }
+        } else if !after.tags.is_empty()
+            && (serves(before), before.address) != (serves(after), after.address)
+        {
+            self.on_event(Event::TagsChanged(after.clone()));
+        } else if Reason::between(before, after).is_some() {
+            // No answer by tag changes, so there is no event.
+            TagChange::between(before, after).log(&self.local, after);
         }
-        !after.tags.is_empty() && (serves(before), before.address) != (serves(after), after.address)
+    }
+
+    /// Compares a profile with the last one that subscribers have been told of.
+    fn tag_change(&mut self, after: &Arc<Profile>) -> TagChange {
+        let queued = self.retagged.insert(after.id(), after.clone());
+        let view = self.published.view.load();
+        let published = view.member(&after.name).map(MemberView::profile);
+        match (&queued, published) {
+            (Some(before), _) => TagChange::between(before, after),
+            (None, Some(before)) => TagChange::between(before, after),
+            (None, None) => TagChange::default(),
+        }
     }
 
     /// The active partition. The engine reports a change to it as a change to the local member.
@@ -257,12 +277,16 @@ impl Publisher {
     /// Queues an event, which is delivered after the view that reflects it.
     pub(crate) fn on_event(&mut self, event: Event) {
         self.changed = true;
-        log(&self.local, &event);
+        let change = match &event {
+            Event::TagsChanged(profile) => self.tag_change(profile),
+            _ => TagChange::default(),
+        };
+        log(&self.local, &event, &change);
         self.counts.add(&event);
         if let Event::MemberJoined(member) = &event {
             self.voter_joins += u64::from(!Announcement::parse(&member.version).words.is_worker);
         }
-        self.events.push(event);
+        self.events.push((event, change));
     }
 
     /// Publishes the changes since the last call. The view goes first, so that a subscriber that
@@ -297,13 +321,15 @@ impl Publisher {
             self.published.findings.store(Arc::new(findings));
         }
         let is_reset = !self.events_explain_view() || has_left_members;
-        for event in self.events.drain(..) {
+        self.retagged.clear();
+        for (event, change) in self.events.drain(..) {
             self.seq += 1;
             let notice = Notice {
                 seq: self.seq,
                 at: self.clock.wall(now),
                 since: since(&event).map(|since| self.clock.wall(since)),
                 event,
+                change,
             };
             self.notices.send(notice);
         }
@@ -342,7 +368,7 @@ impl Publisher {
         for id in std::mem::take(&mut self.flipped) {
             *told.entry(id).or_insert_with(|| runs(id)) ^= true;
         }
-        for event in &self.events {
+        for (event, _) in &self.events {
             match event {
                 Event::MemberJoined(member) => told.insert(member.id(), true),
                 Event::MemberFailed { member, .. }
@@ -427,7 +453,7 @@ fn log_slowdown(node: &NodeName, before: u32, slowdown: u32) {
     }
 }
 
-fn log(node: &NodeName, event: &Event) {
+fn log(node: &NodeName, event: &Event, change: &TagChange) {
     use tracing::{error, info, warn};
     match event {
         Event::MemberJoined(profile) => {
@@ -452,9 +478,7 @@ fn log(node: &NodeName, event: &Event) {
         Event::MemberForgotten(member) => {
             info!(%node, member = %member.name, incarnation = member.life.incarnation.0, "member forgotten");
         }
-        Event::TagsChanged(profile) => {
-            info!(%node, member = %profile.name, incarnation = profile.life.incarnation.0, "member changed its tags");
-        }
+        Event::TagsChanged(profile) => change.log(node, profile),
         Event::PartitionDetected(partition) => {
             warn!(%node, kind = ?partition.kind, unreachable = partition.unreachable.len(), share = partition.share, quorum = partition.quorum, "partition detected");
         }

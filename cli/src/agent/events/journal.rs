@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use convoke::{NodeName, Notice, Received, Subscription};
 use tokio::sync::watch;
@@ -20,7 +20,7 @@ use tokio::task::JoinHandle;
 
 use super::crashes::Crashes;
 use super::leader_log::{LeaderLog, LeaderReader};
-use crate::model::{Detail, EventObject, rfc3339};
+use crate::model::{Detail, EventObject, OVERFLOW, STARTED, rfc3339};
 
 /// Events kept for readers that reconnect.
 const EVENTS_MAX: usize = 4096;
@@ -38,8 +38,7 @@ pub struct Journal {
 
 #[derive(Debug, Default)]
 struct Log {
-    /// Each event's number and JSON. An [`EventObject`] takes six times the memory.
-    events: VecDeque<(u64, Arc<str>)>,
+    events: VecDeque<Kept>,
     /// The latest reset after each event, by that event's number.
     resets: BTreeMap<u64, Reset>,
     /// The number of resets so far.
@@ -47,6 +46,23 @@ struct Log {
     /// The notices and resets that the subscription has dropped since the latest event.
     dropped: u64,
     crashes: Crashes,
+}
+
+#[derive(Clone, Debug)]
+struct Kept {
+    seq: u64,
+    at: SystemTime,
+    /// An [`EventObject`] takes six times the memory.
+    json: Arc<str>,
+}
+
+/// Where a replay begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Beginning {
+    /// No event from this time on is missing.
+    pub(crate) at: SystemTime,
+    /// Why that is later than the reader has asked for.
+    pub(crate) reason: Option<&'static str>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -64,8 +80,8 @@ pub(crate) struct Reader {
     last_reset: u64,
     /// Whether the reader has yet to be told that its position was not from this process.
     is_foreign: bool,
-    /// Whether the reader has asked for every event that is kept.
-    is_replay: bool,
+    /// Set if the reader has asked for every event from this time on.
+    replay_since: Option<SystemTime>,
     leaders: Option<LeaderReader>,
 }
 
@@ -112,9 +128,38 @@ impl Journal {
             last: if is_own { last } else { self.origin },
             last_reset,
             is_foreign: !is_own && last != 0,
-            is_replay: last == 0,
+            replay_since: (last == 0).then_some(SystemTime::UNIX_EPOCH),
             leaders: None,
         }
+    }
+
+    /// A reader that starts at the oldest event that is kept and is not before `since`.
+    pub(crate) fn read_since(&self, since: SystemTime, with_leaders: bool) -> (Reader, Beginning) {
+        let log = self.lock();
+        let oldest = log.events.front();
+        let earlier = log.events.iter().take_while(|it| it.at < since).last();
+        let last = (earlier.map(|it| it.seq)).or(oldest.map(|it| it.seq - 1));
+        let last = last.unwrap_or(self.origin);
+        let earlier_reset = log.resets.get(&last).filter(|it| it.at < since);
+        let reader = Reader {
+            journal: self.clone(),
+            last,
+            last_reset: earlier_reset.map_or(0, |it| it.ordinal),
+            is_foreign: false,
+            replay_since: Some(since),
+            leaders: None,
+        };
+        let started = SystemTime::UNIX_EPOCH + Duration::from_micros(self.origin);
+        let overflow = oldest.filter(|it| it.seq > self.origin + 1).map(|it| it.at);
+        let limit = match overflow.max(self.leaders.overflow().filter(|_| with_leaders)) {
+            Some(at) => (at, OVERFLOW),
+            None => (started, STARTED),
+        };
+        let beginning = Beginning {
+            at: since.max(limit.0),
+            reason: (limit.0 > since).then_some(limit.1),
+        };
+        (reader, beginning)
     }
 
     /// Whether the `unreachable` members of the node's current partition have only crashed.
@@ -130,7 +175,7 @@ impl Journal {
     /// The members that the retained events are about.
     pub(crate) fn members(&self) -> BTreeSet<NodeName> {
         let events = self.lock().events.clone();
-        let member = |(_, json): (_, Arc<str>)| serde_json::from_str::<Detail>(&json).ok()?.node;
+        let member = |event: Kept| serde_json::from_str::<Detail>(&event.json).ok()?.node;
         events.into_iter().filter_map(member).collect()
     }
 
@@ -159,7 +204,7 @@ impl Journal {
     }
 
     fn latest_in(&self, log: &Log) -> u64 {
-        log.events.back().map_or(self.origin, |(seq, _)| *seq)
+        log.events.back().map_or(self.origin, |it| it.seq)
     }
 
     /// Returns the event's number.
@@ -173,11 +218,15 @@ impl Journal {
         let mut log = self.lock();
         log.crashes.record(&notice.event);
         if log.events.len() == EVENTS_MAX
-            && let Some((dropped, _)) = log.events.pop_front()
+            && let Some(dropped) = log.events.pop_front()
         {
-            log.resets.retain(|after, _| *after >= dropped);
+            log.resets.retain(|after, _| *after >= dropped.seq);
         }
-        log.events.push_back((seq, json.into()));
+        log.events.push_back(Kept {
+            seq,
+            at: notice.at,
+            json: json.into(),
+        });
         seq
     }
 
@@ -209,8 +258,8 @@ impl Reader {
 
     /// Adds the past and future changes of leaders, if the reader replays the journal. Returns whether it does.
     pub(super) fn replay_leaders(&mut self) -> bool {
-        self.leaders = self.is_replay.then(|| self.journal.leaders.read());
-        self.is_replay
+        self.leaders = (self.replay_since).map(|since| self.journal.leaders.read(since));
+        self.leaders.is_some()
     }
 
     /// The next event, or a report of missed ones. `None` once the node has stopped.
@@ -245,7 +294,7 @@ impl Reader {
         {
             return Some(change);
         }
-        let (seq, json) = {
+        let Kept { seq, json, .. } = {
             let log = self.journal.lock();
             if let Some(reset) = log.resets.get(&self.last)
                 && reset.ordinal > self.last_reset
@@ -256,7 +305,7 @@ impl Reader {
                     ..EventObject::missed(self.last, 0)
                 });
             }
-            let next = log.events.partition_point(|(seq, _)| *seq <= self.last);
+            let next = log.events.partition_point(|it| it.seq <= self.last);
             log.events.get(next)?.clone()
         };
         let missed = seq - self.last - 1;
@@ -273,7 +322,6 @@ impl Reader {
 mod tests {
     use super::*;
     use convoke::Event;
-    use std::time::Duration;
 
     const ORIGIN: u64 = 1000;
 
@@ -283,6 +331,7 @@ mod tests {
             seq,
             at,
             since: None,
+            change: Default::default(),
             event: Event::QuorumLost,
         }
     }
@@ -391,6 +440,30 @@ mod tests {
         for start in [0, ORIGIN] {
             let found = seen(&mut journal.read_after(Some(start)), 2).await;
             assert_eq!(found, [lost(1), lost(2)]);
+        }
+    }
+
+    #[test]
+    fn a_replay_since_a_time_says_where_it_begins() {
+        let second = |n| SystemTime::UNIX_EPOCH + Duration::from_secs(n);
+        let started = SystemTime::UNIX_EPOCH + Duration::from_micros(ORIGIN);
+        let overflowed = EVENTS_MAX as u64 + 10;
+        for (written, since, first, at, reason) in [
+            (0, 0, None, started, Some(STARTED)),
+            (5, 0, Some(1), started, Some(STARTED)),
+            (5, 3, Some(3), second(3), None),
+            (5, 9, None, second(9), None),
+            (overflowed, 3, Some(11), second(11), Some(OVERFLOW)),
+            (overflowed, 20, Some(20), second(20), None),
+        ] {
+            let (journal, _latest) = journal(1..=written);
+            let (mut reader, beginning) = journal.read_since(second(since), true);
+            assert_eq!(beginning, Beginning { at, reason }, "{written} {since}");
+            journal.write(&notice(written + 1));
+            let read = std::iter::from_fn(|| reader.try_next());
+            let read: Vec<_> = read.map(|event| event.seq - ORIGIN).collect();
+            let expected: Vec<_> = (first.unwrap_or(written + 1)..=written + 1).collect();
+            assert_eq!(read, expected, "{written} {since}");
         }
     }
 }

@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use tokio::sync::watch;
 
@@ -18,9 +19,16 @@ pub(super) struct LeaderLog(watch::Sender<Changes>);
 
 #[derive(Debug, Default)]
 struct Changes {
-    /// Each change's JSON, after the number of the membership event before it.
-    kept: VecDeque<(u64, Arc<str>)>,
+    kept: VecDeque<Change>,
     dropped: u64,
+}
+
+#[derive(Debug)]
+struct Change {
+    /// The number of the membership event before it.
+    after: u64,
+    at: SystemTime,
+    json: Arc<str>,
 }
 
 #[derive(Debug)]
@@ -39,16 +47,29 @@ impl LeaderLog {
                 changes.kept.pop_front();
                 changes.dropped += 1;
             }
-            changes.kept.push_back((after, json.into()));
+            changes.kept.push_back(Change {
+                after,
+                at: SystemTime::now(),
+                json: json.into(),
+            });
         });
     }
 
-    /// A reader that starts at the oldest change that is kept.
-    pub(super) fn read(&self) -> LeaderReader {
+    /// A reader that starts at the oldest change that is kept and is not before `since`.
+    pub(super) fn read(&self, since: SystemTime) -> LeaderReader {
+        let changes = self.0.borrow();
+        let earlier = changes.kept.iter().take_while(|it| it.at < since).count();
         LeaderReader {
+            position: changes.dropped + earlier as u64,
             changes: self.0.subscribe(),
-            position: self.0.borrow().dropped,
         }
+    }
+
+    /// The time of the oldest change, if earlier ones have been dropped.
+    pub(super) fn overflow(&self) -> Option<SystemTime> {
+        let changes = self.0.borrow();
+        let oldest = changes.kept.front().filter(|_| changes.dropped > 0);
+        oldest.map(|it| it.at)
     }
 }
 
@@ -62,7 +83,7 @@ impl LeaderReader {
             return Some(EventObject::missed(last, missed));
         };
         let next = changes.kept.get(index as usize);
-        let (_, json) = next.filter(|(after, _)| *after <= last)?;
+        let Change { json, .. } = next.filter(|it| it.after <= last)?;
         self.position += 1;
         Some(serde_json::from_str(json).expect("an event reads as it was written"))
     }
@@ -92,7 +113,7 @@ mod tests {
         let log = LeaderLog::default();
         let change = elected(1);
         log.write(7, &change);
-        let mut reader = log.read();
+        let mut reader = log.read(SystemTime::UNIX_EPOCH);
         assert_eq!(reader.try_next(6), None);
         assert_eq!(reader.try_next(7), Some(change));
         assert_eq!(reader.try_next(7), None);
@@ -101,12 +122,15 @@ mod tests {
     #[test]
     fn only_a_reader_that_fell_behind_is_told_of_dropped_changes() {
         let log = LeaderLog::default();
-        let mut slow = log.read();
+        let mut slow = log.read(SystemTime::UNIX_EPOCH);
         for token in 0..CHANGES_MAX as u64 + 2 {
             log.write(7, &elected(token));
         }
         assert_eq!(slow.try_next(7).unwrap().detail.count, Some(2));
-        for mut reader in [slow, log.read()] {
+        assert!(log.overflow().is_some());
+        let tomorrow = SystemTime::now() + std::time::Duration::from_hours(24);
+        assert_eq!(log.read(tomorrow).try_next(7), None);
+        for mut reader in [slow, log.read(SystemTime::UNIX_EPOCH)] {
             assert_eq!(reader.try_next(7).unwrap().detail.token, Some(2));
         }
     }

@@ -67,6 +67,10 @@ fn a_draining_node_refuses_new_work_until_a_member_has_its_writes_and_events() {
         let reply = api.send(request, "").unwrap();
         assert!(reply.is_unavailable("draining"), "{request}: {reply:?}");
     }
+    for command in [&["kv", "put", "late", "1"][..], &["event", "late"]] {
+        let refused = nodes[1].convoke(command);
+        refused.expect_code(75).expect_complaint(&["is stopping"]);
+    }
 
     unblock_rpc(&network, 1);
     assert_eq!(nodes[1].wait_until_ended(), Some(0));
@@ -92,6 +96,14 @@ fn a_stop_that_cannot_hand_over_ends_at_its_limit_and_logs_what_it_abandoned() {
     unblock_rpc(&network, 1);
     nodes[1].restart();
     wait_for_keys(&nodes, &Keys::from([("key".into(), "1".into())]));
+    wait_until_settled(&nodes);
+
+    // The agent ends while a write waits for its copy.
+    block_rpc(&network, 1);
+    let mut put = nodes[1].convoke_in_background(&["kv", "put", "key", "2"]);
+    wait_for_keys(&nodes[1..], &Keys::from([("key".into(), "2".into())]));
+    nodes[1].kill();
+    assert_eq!(put.wait().expect("the child is ours").code(), Some(4));
 }
 
 #[test]
@@ -137,6 +149,7 @@ fn work_until_gone(api: &Api, prefix: &str, running: &mpsc::Sender<()>) -> [Vec<
                 Ok(reply) if reply.status == 200 => ids.push(id.clone()),
                 // The API closes last, so it may still answer after the node has stopped.
                 Ok(reply) if reply.is_unavailable("stopped") => return acknowledged,
+                Ok(reply) if reply.body.contains("stopped before") => return acknowledged,
                 Ok(reply) => assert!(reply.is_unavailable("draining"), "{request}: {reply:?}"),
                 Err(_) => return acknowledged,
             }

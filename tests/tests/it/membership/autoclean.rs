@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use convoke_tests::{Fleet, Launch, Node, eventually, throughout};
 
+use crate::services::elections::Process;
+
 fn file(fleet: &Fleet, n: u8) -> PathBuf {
     fleet.folder().join(format!("convoke{n}.toml"))
 }
@@ -69,8 +71,28 @@ fn autoclean_never_keeps_failed_members_until_it_is_reloaded() {
     for node in &nodes {
         node.wait_for_state(&victim.name, "unknown");
         let shown = node.convoke(&["members", "--forgotten"]);
-        assert!(shown.stdout.contains(&victim.name), "{shown:#?}");
+        let row = shown.stdout.lines().find(|it| it.starts_with(&victim.name));
+        let row: Vec<_> = row.unwrap_or_default().split_whitespace().collect();
+        let is_explained = matches!(row[..], [_, _, reaped, _, _, "failed", since] if since.ends_with('Z') && since < reaped);
+        assert!(is_explained, "{shown:#?}");
+        node.wait_for_status_line(&["Reaped:", "1 failed, 0 left"]);
     }
+
+    let mut monitor = nodes[0].command(&["monitor", "--since", "1h"]);
+    let monitor = Process::start(&mut monitor);
+    monitor.wait_for("when the agent started");
+    monitor.wait_for(&format!("member forgotten    {}", victim.name));
+    victim.restart();
+    nodes[0].wait_for_state(&victim.name, "alive");
+    eventually("the monitor goes on", || {
+        let output = monitor.output();
+        let (_, later) = output.split_once("member forgotten").unwrap_or_default();
+        later
+            .contains("member joined")
+            .ok_or_else(|| output.clone())
+    });
+    let status = nodes[0].convoke(&["cluster", "status"]);
+    assert!(!status.stdout.contains("Reaped:"), "{status:#?}");
 }
 
 #[test]

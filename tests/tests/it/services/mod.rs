@@ -10,6 +10,7 @@ mod kv;
 mod memory;
 mod messaging;
 mod quorum;
+mod scripts;
 mod serf;
 mod shortages;
 mod storage;
@@ -21,7 +22,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
-use convoke_tests::{Fleet, Launch, Node, eventually};
+use convoke_tests::{Fleet, Launch, Node, Run, eventually, run};
 use serde_json::Value;
 
 fn quick(launch: Launch) -> Launch {
@@ -47,6 +48,19 @@ pub(crate) fn output(node: &Node, args: &[&str]) -> String {
 #[track_caller]
 fn json(node: &Node, args: &[&str]) -> Value {
     serde_json::from_str(&output(node, args)).expect("it prints JSON")
+}
+
+/// Runs a script in the fleet's folder, where `convoke` is the program under test.
+fn shell(fleet: &Fleet, script: &str) -> Run {
+    let script = format!("convoke() {{ \"$0\" \"$@\"; }}\n{script}");
+    let mut command = elections::wrapped(&["sh", "-c", &script], &fleet.command(&[]));
+    run(command.current_dir(fleet.folder()))
+}
+
+/// The first `sh` block of a page.
+fn first_script(page: &str) -> &str {
+    let (_, rest) = page.split_once("```sh\n").expect("it has a script");
+    rest.split_once("```").expect("the block ends").0
 }
 
 /// Waits until a command prints exactly this.

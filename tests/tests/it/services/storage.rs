@@ -6,7 +6,6 @@ use std::process::Command;
 
 use convoke_tests::{Disk, Fleet, Node, eventually, run};
 
-use super::elections::wrapped;
 use super::{Background, cluster, json, output, wait_for_output};
 
 /// Waits until `health` and `cluster status` report a storage problem with `file`. With `None`,
@@ -85,7 +84,8 @@ fn a_node_with_a_hung_disk_stops() {
     disk.hang();
     nodes[0]
         .convoke(&["kv", "put", "key", "value"])
-        .expect_code(1);
+        .expect_code(4)
+        .expect_complaint(&["took effect", "on another member"]);
     nodes[0].signal(rustix::process::Signal::TERM);
     assert_eq!(nodes[0].wait_until_ended(), Some(0));
     wait_for_output(&nodes[1], &["kv", "get", "key"], "value");
@@ -133,11 +133,7 @@ fn a_node_recovers_from_each_empty_or_damaged_file() {
 fn the_advice_for_deleted_files_saves_the_keys() {
     for deleted in ["data/*", "data"] {
         let fleet = Fleet::new();
-        let shell = |line: &str| {
-            let script = format!("convoke() {{ \"$0\" \"$@\"; }}; {line}");
-            let mut command = wrapped(&["sh", "-c", &script], &fleet.command(&[]));
-            run(command.current_dir(fleet.folder()))
-        };
+        let shell = |line: &str| super::shell(&fleet, line);
         let dir = fleet.folder().join("data");
         let mut node = fleet
             .launch(1)
@@ -148,9 +144,13 @@ fn the_advice_for_deleted_files_saves_the_keys() {
         shell(&format!("rm -r {deleted}")).expect_code(0);
         node.thaw();
         node.wait_for_log(&["recreated the deleted control socket"]);
-        for command in ["kv put after 2", "tags set a=1", "health"] {
+        // The manual's script gives up.
+        let put = super::first_script(include_str!("../../../../cli/docs/kv.md"));
+        let repeated = shell(&format!("sleep() {{ echo pause; }}\n{put}"));
+        assert_eq!(repeated.expect_code(4).stdout, "pause\n".repeat(5));
+        for (command, code) in [("kv put after 2", 4), ("tags set a=1", 1), ("health", 1)] {
             shell(&format!("convoke {command}"))
-                .expect_code(1)
+                .expect_code(code)
                 .expect_complaint(&["was deleted"]);
         }
         let status = json(&node, &["cluster", "status", "--json"]);
@@ -189,7 +189,7 @@ fn a_node_recovers_when_its_files_are_moved_back() {
     node.thaw();
     node.wait_for_log(&["recreated the deleted control socket"]);
     node.convoke(&["kv", "put", "meanwhile", "2"])
-        .expect_code(1);
+        .expect_code(4);
 
     for file in fs::read_dir(&away).unwrap().flatten() {
         fs::rename(file.path(), dir.join(file.file_name())).unwrap();

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use convoke_core::absentees::Absentees;
 use convoke_core::marker::Marker;
@@ -13,7 +13,7 @@ use convoke_core::output::{ForceLeaveError, JoinError, Keys, LeaveError, TagsErr
 use convoke_core::voting::{Bootstrap, ElectionError, ElectionName, Removal};
 use convoke_core::{
     Admission, ClusterId, Departure, DiscoveryStep, Instant, KnownPeer, NodeId, NodeName, Redial,
-    Target,
+    State, Target,
 };
 use tokio::sync::oneshot;
 
@@ -42,6 +42,17 @@ pub(crate) struct JoinEnd {
 pub(crate) struct LeaveEnd {
     /// See [`Engine::is_leave_unconfirmed`](convoke_core::Engine::is_leave_unconfirmed).
     pub(crate) is_unconfirmed: bool,
+}
+
+/// An entry of [`Command::ListReaped`].
+#[derive(Debug)]
+pub(crate) struct Reaped {
+    pub(crate) peer: KnownPeer,
+    /// When it failed or left.
+    pub(crate) since: Option<SystemTime>,
+    /// When it was reaped.
+    pub(crate) at: SystemTime,
+    pub(crate) redial: Redial,
 }
 
 /// A request from the application.
@@ -107,8 +118,10 @@ pub(crate) enum Command {
     ListAbsent(Reply<AbsentList>),
     /// The same without workers.
     ListAbsentVoters(Reply<Absentees>),
-    /// List the reaped members whose addresses are known, with the times of their reaping.
-    ListReaped(Reply<Vec<(KnownPeer, Instant, Redial)>>),
+    /// List the reaped members whose addresses are known.
+    ListReaped(Reply<Vec<Reaped>>),
+    /// List the last states of those that were reaped within this time.
+    ReapedWithin(Duration, Reply<Vec<State>>),
     /// Record the absent members that other nodes of this cluster reported, and reply with the full
     /// list.
     LearnAbsent(ClusterId, AbsentList, Reply<AbsentList>),

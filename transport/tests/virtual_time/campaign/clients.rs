@@ -146,6 +146,7 @@ impl Client {
             | Err(
                 ServiceError::NotReplicated(_)
                 | ServiceError::NotDurable(_)
+                | ServiceError::Interrupted
                 | ServiceError::Stopped,
             ) => Outcome::Unknown,
             Err(_) => Outcome::Refused,

@@ -60,3 +60,16 @@ async fn no_member_denies_a_first_write_that_has_succeeded_without_a_copy() {
         assert_eq!(read.map(drop), Err(ServiceError::Synchronizing), "{rule:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_write_whose_node_ends_before_it_has_a_copy_says_that_it_may_spread() {
+    let (cluster, nodes) = stored_fleet(2).await;
+    nodes[0].kv().put("key", "old").await.unwrap();
+    cluster[1].power_off().await;
+    let end = async {
+        sleep(ms(500)).await;
+        cluster[0].kill().await;
+    };
+    let (written, ()) = tokio::join!(nodes[0].kv().put("key", "new"), end);
+    assert_eq!(written, Err(ServiceError::Interrupted));
+}

@@ -81,6 +81,34 @@ async fn each_change_of_a_service_is_one_event_on_its_own_node_and_on_the_others
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_log_names_the_changed_keys_and_the_reason() {
+    let (_cluster, nodes) = fleet(2, |_| ()).await;
+    let node = &nodes[0];
+    let expect = async |log: Log, message: &str, keys: &str| {
+        sleep(secs(2)).await;
+        let text = log.text();
+        for observer in &nodes {
+            let start = format!(": member {message} node={}", observer.name());
+            let lines: Vec<_> = text.lines().filter(|it| it.contains(&start)).collect();
+            assert!(lines.len() == 1 && lines[0].ends_with(keys), "{text}");
+        }
+    };
+    // A member without tags causes no event.
+    let log = Log::capture();
+    node.enable_maintenance("").await.unwrap();
+    expect(log, "went into maintenance", "").await;
+    let log = Log::capture();
+    node.disable_maintenance().await.unwrap();
+    expect(log, "ended its maintenance", "").await;
+    let log = Log::capture();
+    let held = node.hold_tags([("db", "on")]).await.unwrap();
+    expect(log, "changed its tags", r#" set="db""#).await;
+    let log = Log::capture();
+    held.set_failing();
+    expect(log, "has a failing check", r#" removed="db""#).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_node_holds_no_tags_before_it_is_first_ready_and_keeps_them_without_quorum() {
     let cluster = Cluster::new(3);
     cluster.start().await.unwrap();

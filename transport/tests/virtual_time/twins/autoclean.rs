@@ -82,6 +82,11 @@ async fn a_host_that_was_reaped_days_ago_is_dialed_rarely_also_after_a_restart()
     let testbed = start(3, secs(10)).await;
     testbed[2].power_off().await;
     testbed.wait(secs(40), 0..2, has_reaped(&testbed, 2)).await;
+    let recent = testbed[0].node().reaped_within(HOUR * 24).await;
+    assert_eq!(recent, [convoke::MemberState::Failed]);
+    let first = testbed[0].node().reaped_members().await.remove(0);
+    let listed_for = first.at.duration_since(first.since.unwrap()).unwrap();
+    assert!((secs(9)..secs(20)).contains(&listed_for), "{first:?}");
     for (hours, expected, dials) in [(25, Redial::Often, 2..100), (25, Redial::Rarely, 0..1)] {
         tokio::time::sleep(secs(10)).await;
         testbed[0].stop().await;
@@ -92,6 +97,11 @@ async fn a_host_that_was_reaped_days_ago_is_dialed_rarely_also_after_a_restart()
         let reaped = node.reaped_members().await;
         let listed = Vec::from_iter(reaped.iter().map(|it| (it.address.ip(), it.redial)));
         assert_eq!(listed, [(testbed[2].address().ip(), expected)]);
+        assert_eq!(
+            (reaped[0].state, reaped[0].since),
+            (first.state, first.since)
+        );
+        assert_eq!(node.reaped_within(HOUR * 24).await, []);
         let failed = node.stats().dials_failed;
         assert!(dials.contains(&failed), "{expected:?}: {failed} dials");
     }

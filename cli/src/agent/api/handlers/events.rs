@@ -1,6 +1,6 @@
 //! The stream of server-sent events.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use axum::Extension;
 use axum::body::{Body, Bytes};
@@ -17,14 +17,14 @@ use super::parameters::Parameters;
 use crate::agent::api::access::Caller;
 use crate::agent::api::service::Service;
 use crate::agent::events::feed::{self, Item, Queries};
+use crate::config::cli_duration;
 use crate::model::problem::Problem;
-use crate::model::{Detail, EventFilter, EventObject};
+use crate::model::{Detail, EventFilter, EventObject, Interest, OPENED, rfc3339};
 
 /// Interval between comments on a stream without events.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 /// A chunk of a stream ends with the frame that takes it to this size.
 const JOINED_BYTES: usize = 4 << 10;
-const OPENED: &str = "opened";
 
 /// Stream membership events, changes of leaders, user events and queries
 #[utoipa::path(get, path = "/v1/events",
@@ -32,6 +32,7 @@ const OPENED: &str = "opened";
         ("Last-Event-ID" = Option<u64>, Header, description = "Resume membership events after this `seq`; 0 replays all that are retained, with the changes of leaders that the filter selects. An ID from another process gets `missed`, and then that replay"),
         ("filter" = Option<String>, Query, description = "Comma-separated: `*`, `membership` (the default), an event kind, `leader[:NAME]`, `user[:NAME]` or `query[:NAME]`"),
         ("reply" = Option<bool>, Query, description = "Give each query an `id`, and make its sender wait for `POST /v1/replies/{id}`. Needs the operator token"),
+        ("since" = Option<String>, Query, description = "Such as `1h`: begin with the event `opened`, and replay the retained events of that time. Ignored with `Last-Event-ID`"),
     ),
     responses(
         (status = 200, description = "Server-sent events; the schema describes each `data` field. With `Accept: text/event-stream`, a new stream begins with the event `opened`",
@@ -47,6 +48,7 @@ pub(in crate::agent::api) async fn events(
 ) -> Result<Response, Problem> {
     let parameters = Parameters::parse(&uri)?;
     let filter = parameters.one("filter", EventFilter::for_stream)?;
+    let since = parameters.one("since", cli_duration)?;
     let replies = parameters
         .one("reply", str::parse::<bool>)?
         .unwrap_or(false);
@@ -69,8 +71,26 @@ pub(in crate::agent::api) async fn events(
         true => Queries::Forward,
         false => Queries::Observe,
     };
-    let reader = service.journal.read_after(last);
-    let opening = last.is_none().then(|| opening(reader.position(), &headers));
+    let (reader, opening) = match since.filter(|_| last.is_none()) {
+        Some(period) => {
+            let since = SystemTime::now().checked_sub(period);
+            let since = since.unwrap_or(SystemTime::UNIX_EPOCH);
+            let with_leaders = filter.leaders() != Interest::None;
+            let (reader, beginning) = service.journal.read_since(since, with_leaders);
+            let detail = Detail {
+                since: Some(rfc3339(beginning.at)),
+                reason: beginning.reason.map(str::to_owned),
+                ..Detail::default()
+            };
+            let opening = opened(reader.position(), detail);
+            (reader, Some(opening))
+        }
+        None => {
+            let reader = service.journal.read_after(last);
+            let opening = last.is_none().then(|| opening(reader.position(), &headers));
+            (reader, opening)
+        }
+    };
     let items = feed::merged(&service.node, reader, filter, queries);
     let frames = items.map(move |Item { mut event, query }| {
         event.detail.id = query.and_then(|query| holder.as_ref()?.hold(query));
@@ -83,17 +103,20 @@ pub(in crate::agent::api) async fn events(
 /// Gives a client the ID from which it can resume. A frame without data is no event, but some libraries
 /// of server-sent events deliver it as an empty one. Those ask for the media type, as browsers do.
 fn opening(seq: u64, headers: &HeaderMap) -> Event {
-    let frame = Event::default().id(seq.to_string());
     let accepted = headers.get(header::ACCEPT).and_then(|it| it.to_str().ok());
-    if !accepted.is_some_and(|it| it.contains("text/event-stream")) {
-        return frame;
+    if accepted.is_some_and(|it| it.contains("text/event-stream")) {
+        return opened(seq, Detail::default());
     }
+    Event::default().id(seq.to_string())
+}
+
+fn opened(seq: u64, detail: Detail) -> Event {
     let event = EventObject {
         seq,
-        ..EventObject::unnumbered(OPENED, Detail::default())
+        ..EventObject::unnumbered(OPENED, detail)
     };
-    let frame = frame.event(OPENED).json_data(event);
-    frame.expect("an event is plain data")
+    let frame = Event::default().id(seq.to_string()).event(OPENED);
+    frame.json_data(event).expect("an event is plain data")
 }
 
 /// Streams one JSON object in each frame, and holds the permit until the stream ends.

@@ -1,9 +1,12 @@
 //! The local node: its view of the cluster, its details, and stopping it.
 
+use std::time::Duration;
+
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
 use axum::{Extension, Json};
+use tokio::time::timeout;
 
 use super::parameters::Parameters;
 use super::{listing, members};
@@ -11,7 +14,10 @@ use crate::agent::api::access::Caller;
 use crate::agent::api::report;
 use crate::agent::api::service::Service;
 use crate::model::problem::Problem;
-use crate::model::{Details, Done, Status};
+use crate::model::{Details, Done, ForgottenCounts, Status};
+
+/// The status does not wait longer for an engine that has stalled.
+const ENGINE_WAIT: Duration = Duration::from_secs(1);
 
 /// Get the cluster as this node sees it
 #[utoipa::path(get, path = "/v1/status", params(
@@ -25,8 +31,10 @@ pub(in crate::agent::api) async fn status(
     uri: Uri,
 ) -> Result<Response, Problem> {
     let with_members = Parameters::parse(&uri)?.one("members", str::parse)? != Some(false);
+    let forgotten = timeout(ENGINE_WAIT, ForgottenCounts::of_last_day(&service.node)).await;
     let (mut status, view) =
         report::observe(&service, |status, view, _| (status, view.clone())).await;
+    status.forgotten = forgotten.unwrap_or_default();
     if !caller.role.is_operator() {
         status.withhold_output();
     }

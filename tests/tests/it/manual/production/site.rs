@@ -172,12 +172,9 @@ impl Site {
                 let (machine, is_repeated) = (self.host(n), hosts.last() == Some(&n));
                 for block in [block].into_iter().chain(after_boot) {
                     for is_second in [false, true].into_iter().take(1 + usize::from(is_repeated)) {
+                        let output = machine.expect(&script(block));
                         if is_second && block.script.contains("force-leave") {
-                            let again = machine.shell(&script(block));
-                            again.expect_complaint(&["is not in the cluster"]);
-                            assert!(!again.stderr.contains("did you mean"), "{again:?}");
-                        } else {
-                            machine.expect(&script(block));
+                            assert!(output.contains("has already been removed"), "{output}");
                         }
                         if block.script.contains("systemctl reboot") {
                             machine.boot();

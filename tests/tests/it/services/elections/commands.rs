@@ -104,9 +104,9 @@ fn a_raised_floor_applies_to_later_terms_and_names_the_leaders_below_it() {
         advice.contains("convoke leader job --step-down"),
         "{advice}"
     );
-    nodes[0]
-        .convoke(&["leader", "job", "--step-down"])
-        .expect_code(0);
+    let former = nodes[0].convoke(&["leader", "job", "--step-down", "--json"]);
+    let former: serde_json::Value = former.expect_code(0).stdout.parse().unwrap();
+    assert_eq!(former["token"], lead.number("token", 0));
     assert!(lead.number("token", 1) > floor);
     let (lowered, advice) = raise(1, 1);
     assert!(lowered >= floor && advice.is_empty(), "{lowered} {advice}");

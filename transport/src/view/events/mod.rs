@@ -4,6 +4,8 @@
 //! falls more than [`NOTICES_MAX`] events behind receives [`Received::Missed`], and continues with
 //! the oldest event that is still queued.
 
+mod tag_change;
+
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -12,6 +14,8 @@ use std::time::SystemTime;
 use async_broadcast::{InactiveReceiver, Receiver, RecvError, Sender, broadcast};
 use convoke_core::Event;
 use futures_util::{Stream, StreamExt};
+
+pub use self::tag_change::{Reason, TagChange};
 
 /// The number of events that a subscriber may fall behind before it misses some.
 pub const NOTICES_MAX: usize = 2048;
@@ -31,6 +35,9 @@ pub struct Notice {
     pub since: Option<SystemTime>,
     /// The event.
     pub event: Event,
+    /// What an [`Event::TagsChanged`] has changed. Empty for other events.
+    #[doc(hidden)]
+    pub change: TagChange,
 }
 
 /// An item of a [`Subscription`].
@@ -126,6 +133,7 @@ mod tests {
             seq,
             at: SystemTime::UNIX_EPOCH,
             since: None,
+            change: TagChange::default(),
             event: Event::QuorumLost,
         }
     }
