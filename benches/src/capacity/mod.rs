@@ -56,6 +56,7 @@ pub fn main() -> anyhow::Result<()> {
     namespace::serve(|members, namespace| {
         let launcher = Launcher {
             fleet: measured.is_none() && !args.features && !args.events,
+            has_one_arena: args.events,
             has_dns: args.features || args.events,
             ..Launcher::new(Kind::Convoke, &args.program, namespace.folder().into())?
         };

@@ -93,6 +93,8 @@ pub(crate) struct Launcher {
     pub(crate) http: bool,
     /// Whether Convoke's DNS interface is on.
     pub(crate) has_dns: bool,
+    /// Whether the allocator is set up as in the systemd unit and the image.
+    pub(crate) has_one_arena: bool,
     /// Further arguments for every agent.
     pub(crate) args: &'static [&'static str],
     /// If set, only this many of Convoke's agents vote, and the later ones are workers.
@@ -112,6 +114,7 @@ impl Launcher {
             fleet: false,
             http: true,
             has_dns: false,
+            has_one_arena: false,
             args: &[],
             voters: None,
             has_groups: false,
@@ -219,6 +222,7 @@ impl Launcher {
             .env_clear()
             .env("PATH", std::env::var_os("PATH").unwrap_or_default())
             .envs([("HOME", &home), ("XDG_RUNTIME_DIR", &home)])
+            .envs(self.has_one_arena.then_some(("MALLOC_ARENA_MAX", "1")))
             .env("SERF_RPC_ADDR", format!("{}:7373", address(number)))
             .stdin(Stdio::null())
     }

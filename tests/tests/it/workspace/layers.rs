@@ -57,6 +57,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
                 "model::dial_policy",
                 "model::limit",
                 "model::name",
+                "model::tags",
                 "model::time",
             ],
             &["model::release", "model::seed"],
