@@ -73,9 +73,9 @@ pub(crate) struct Cli {
 pub(crate) enum Command {
     /// Run a node in the foreground
     ///
-    /// On SIGTERM or SIGINT the node leaves the cluster gracefully and exits. SIGHUP reloads
-    /// node.tags, node.checks, handlers.*, log.level, cluster.autoclean, cluster.expect, cluster.founder,
-    /// cluster.static.seeds and security.*; other changes require a restart.
+    /// On SIGTERM or SIGINT the node stops gracefully, and it rejoins at its next start.
+    /// SIGHUP reloads node.tags, node.checks, handlers.*, log.level, cluster.autoclean, cluster.expect,
+    /// cluster.founder, cluster.static.seeds and security.*; other changes require a restart.
     #[command(args = hidden_selectors())]
     Start(Box<StartArgs>),
     /// Stop a node gracefully, as SIGTERM does, and wait until it has exited

@@ -110,7 +110,7 @@ pub(crate) enum KvCommand {
         /// Read the key that NODE owns
         #[arg(long, value_name = "NODE")]
         owner: Option<MemberArg>,
-        /// Use the keys that the node has, even if it is not ready or is out of contact
+        /// Use the keys that the node has, even if it has not caught up, was removed or is out of contact
         #[arg(long)]
         stale: bool,
         /// Print the entry as JSON
@@ -125,7 +125,7 @@ pub(crate) enum KvCommand {
         /// List only the keys that NODE owns
         #[arg(long, value_name = "NODE")]
         owner: Option<MemberArg>,
-        /// Use the keys that the node has, even if it is not ready or is out of contact
+        /// Use the keys that the node has, even if it has not caught up, was removed or is out of contact
         #[arg(long)]
         stale: bool,
         /// Print JSON
@@ -152,7 +152,7 @@ pub(crate) enum KvCommand {
         /// Watch only keys that start with this
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
-        /// Use the keys that the node has, even if it is not ready or is out of contact
+        /// Use the keys that the node has, even if it has not caught up, was removed or is out of contact
         #[arg(long)]
         stale: bool,
         /// Print one JSON object per line

@@ -102,7 +102,7 @@ until one succeeds.
 | `web01` | The node `web01@127.0.0.1` if it runs, otherwise the host `web01` |
 
 Seed hosts are resolved in every discovery pass, and all their addresses are tried. Each address of one
-family counts as a seed for the [first quorum](quorum.md#bootstrap), unless a member is named after the host. Set
+family counts as a seed for the [first quorum](first-start.md), unless a member is named after the host. Set
 `cluster.expect` if a name has addresses where no node runs. Until a seed of one word is found, a node on
 loopback waits for `web01@127.0.0.1`, and any other node for the host `web01`.
 

@@ -1,4 +1,27 @@
 //! File syntaxes. Each parser yields dotted keys with raw values and their byte offsets.
+//!
+//! # EMQX files
+//!
+//! The import first tries the grammar of EMQX 5. If that fails, it reads each line as EMQX 4 does, where a
+//! value ends at `#` or at the end of the line.
+//!
+//! | Written | Read as |
+//! |---|---|
+//! | `a = 1 b = 2`, `a = 1, b: 2`, or one field per line | Two fields: a value ends where the next key begins |
+//! | `# ...`, `// ...` | A comment, also directly after a value |
+//! | A key that is set twice | The later value; objects are merged |
+//! | `null` | Unsets the key, or every key of the table. `"null"` is text |
+//! | `24H`, `1.5d`, `1w2d` | A duration in `ms`, `s`, `m` (minutes), `h`, `d`, `w` or `f` (fortnights), in either case |
+//! | `"..."` | A string on one line, with the escapes `\\ \" \n \t \r \b \f`. Any other backslash is kept |
+//! | `"""..."""`, `"""~ ... ~"""` | A string of several lines |
+//! | `[a, b] [c]`, or one entry per line | One list |
+//! | `/etc/ca.pem`, `10.0.0.1:4370`, `http://etcd:2379` | Text, although EMQX 5 needs quotes |
+//!
+//! The import refuses two kinds of value, because EMQX releases read them differently.
+//! It does so only in a setting that it would convert.
+//!
+//! - A string in triple quotes that contains a backslash or a fourth quote.
+//! - Text with a space and no quotes, such as `my shop`, unless the file can only be from EMQX 4.
 
 mod cuttlefish;
 pub(super) mod flat;

@@ -17,6 +17,7 @@ mod workload;
 use convoke_tests::{Network, eventually, require};
 use serde_json::Value;
 
+use self::page::Page;
 use self::site::{MONITOR, MONITOR_PLACE, Program, Site};
 use super::read;
 
@@ -172,8 +173,7 @@ impl Site {
              sh postinst configure; test -d /var/lib/convoke; systemctl start convoke",
         );
         self.start_web_server(3);
-        let blocks = self.procedures.blocks("Add a host");
-        self.perform(&blocks[1..], &[3], &[]);
+        self.perform(&Page::open("members.md").blocks("Add a host"), &[3], &[]);
         self.members.push(3);
         assert_eq!(self.host(3).expect("convoke kv get shop/banner"), "Welcome");
     }

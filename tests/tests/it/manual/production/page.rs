@@ -49,7 +49,8 @@ impl Block {
     }
 }
 
-fn blocks(text: &str) -> Vec<Block> {
+/// The `sh` blocks of any part of a page.
+pub(super) fn blocks(text: &str) -> Vec<Block> {
     let scripts = code(text, "sh").into_iter();
     scripts.map(|script| Block { script }).collect()
 }

@@ -6,7 +6,7 @@ use convoke_tests::{eventually, require};
 use serde_json::Value;
 
 use super::machine::Machine;
-use super::page::{Block, Page};
+use super::page::{self, Block, Page};
 use super::site::{MONITOR, Program, Site, address};
 use super::workload::{Workload, tell_agents};
 use crate::manual::read;
@@ -14,6 +14,7 @@ use crate::manual::read;
 const ADD: &str = "Add a host";
 const REMOVE: &str = "Remove a host";
 const BRING_BACK: &str = "Bring a removed host back";
+const UPDATE_ADDRESSES: &str = "Update the firewall and the seeds";
 const CONFIGURE: &str = "Change the configuration";
 const ROTATE_TOKEN: &str = "Rotate a token";
 const ROTATE_SECRET: &str = "Rotate the secret";
@@ -21,7 +22,7 @@ const HTTPS: &str = "Turn on HTTPS";
 const REBOOT: &str = "Reboot hosts in turn";
 const UPGRADE: &str = "Upgrade the package";
 const ROLLING_UPGRADE: &str = "Rolling upgrade";
-const RECOVER: &str = "Recover a lost quorum";
+const RECOVER: &str = "Recovering quorum";
 
 /// The service stops at once, so that only a procedure's own steps protect its requests.
 const NO_DELAY: &str = "0s";
@@ -32,10 +33,6 @@ const DEFAULT_DELAY: &str = "5s";
 fn the_pages_have_no_other_procedure() {
     let page = Page::open("procedures.md");
     let tested = [
-        ADD,
-        REMOVE,
-        BRING_BACK,
-        RECOVER,
         CONFIGURE,
         ROTATE_TOKEN,
         HTTPS,
@@ -47,10 +44,13 @@ fn the_pages_have_no_other_procedure() {
     let blocks = tested.map(|section| page.blocks(section)).concat();
     assert_eq!(page.all_blocks(), blocks);
 
-    for name in ["members.md", "quorum.md"] {
-        assert_eq!(Page::open(name).all_blocks(), []);
-    }
+    let page = Page::open("members.md");
+    let tested = [ADD, REMOVE, BRING_BACK, UPDATE_ADDRESSES];
+    let blocks = tested.map(|section| page.blocks(section)).concat();
+    assert_eq!(page.all_blocks(), blocks);
+
     for (name, section) in [
+        ("quorum.md", RECOVER),
         ("upgrades.md", ROLLING_UPGRADE),
         ("rotation.md", ROTATE_SECRET),
     ] {
@@ -64,6 +64,8 @@ fn the_pages_have_no_other_procedure() {
 fn each_procedure_explains_its_variables() {
     for name in [
         "procedures.md",
+        "members.md",
+        "quorum.md",
         "large-fleets.md",
         "rotation.md",
         "upgrades.md",
@@ -285,6 +287,8 @@ impl Cluster {
 
     fn blocks(&self, section: &str) -> Vec<Block> {
         match section {
+            ADD | REMOVE | BRING_BACK => change_of_members(section),
+            RECOVER => Page::open("quorum.md").blocks(section),
             ROLLING_UPGRADE => Page::open("upgrades.md").blocks(section),
             ROTATE_SECRET => Page::open("rotation.md").blocks(section),
             _ => self.site.procedures.blocks(section),
@@ -329,6 +333,15 @@ impl Cluster {
         let id = |machine: &Machine| machine.expect("systemctl show -p InvocationID convoke");
         self.site.member_hosts().map(id).collect()
     }
+}
+
+/// The blocks of a section of the members page, with the shared one at the place of the link to it.
+fn change_of_members(section: &str) -> Vec<Block> {
+    let page = Page::open("members.md");
+    let link = "](#update-the-firewall-and-the-seeds)";
+    let (before, after) = page.section(section).split_once(link).expect(section);
+    let shared = page.blocks(UPDATE_ADDRESSES);
+    [page::blocks(before), shared, page::blocks(after)].concat()
 }
 
 fn edit(machine: &Machine, script: &str) {

@@ -141,10 +141,13 @@ impl Site {
         });
     }
 
-    /// Runs blocks of the procedures page, which concern the hosts that are `arriving` or `gone`.
+    /// Runs blocks of a procedure, which concern the hosts that are `arriving` or `gone`.
     /// Neither are in `members`. The last host of each block runs it twice, as after a lost connection.
     pub(super) fn perform(&self, blocks: &[Block], arriving: &[u8], gone: &[u8]) {
         let everyone = [&self.members[..], arriving].concat();
+        // A host that returns has the set-up's files, and a new one has not.
+        let has_rules = |&n: &u8| self.host(n).path("etc/convoke/firewall.nft").exists();
+        let configured: Vec<_> = everyone.iter().copied().filter(has_rules).collect();
         let list = |hosts: &[u8]| Vec::from_iter(hosts.iter().map(|&n| address(n))).join(" ");
         let prelude = format!(
             "PEER={} MEMBERS='{}' GONE='{}'\n",
@@ -159,7 +162,7 @@ impl Site {
                 blocks.next_if(|it| it.hosts() == "the same host, after it has booted");
             let hosts = match block.hosts() {
                 "every member" | "every member, in turn" => &self.members,
-                "every member, and on the host that returns" => &everyone,
+                "every member, and on a host that returns" => &configured,
                 "every other member" => &self.members[1..],
                 "one member" => &self.members[..1],
                 "the new host" | "the host that returns" => arriving,

@@ -40,8 +40,13 @@ fn members_are_added_removed_brought_back_and_replaced() {
 }
 
 #[test]
-fn quorum_is_lost_and_recovered_and_a_first_start_waits() {
+fn quorum_is_lost_and_recovered() {
     tell("cli/docs/quorum.md");
+}
+
+#[test]
+fn a_first_start_waits_for_a_silent_seed() {
+    tell("cli/docs/first-start.md");
 }
 
 #[test]
