@@ -79,7 +79,7 @@ fn services_members_and_targets_leave_out_a_member_in_maintenance_or_failed() {
         asked,
         "members --tag db_port=5432 --state alive",
         "name",
-        &[],
+        &[&two],
     );
     wait_for_fields(asked, "members", "name", &[&one, &two, &three]);
     for (query, count) in [("?service=db", 0), ("?tag=db_port=5432", 0), ("", 3)] {
