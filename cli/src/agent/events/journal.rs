@@ -17,6 +17,7 @@ use std::time::{Duration, SystemTime};
 use convoke::{NodeName, Notice, Received, Subscription};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio::task::coop::consume_budget;
 
 use super::crashes::Crashes;
 use super::leader_log::{LeaderLog, LeaderReader};
@@ -94,6 +95,8 @@ impl Journal {
         let task = tokio::spawn(async move {
             while let Some(received) = subscription.next().await {
                 latest.send_replace(writer.record(received));
+                // In a fleet-wide event the queue is never empty, and probes and commands share this thread.
+                consume_budget().await;
             }
         });
         (journal, task)
@@ -267,6 +270,8 @@ impl Reader {
     /// Cancel safe.
     pub(crate) async fn next(&mut self) -> Option<EventObject> {
         loop {
+            // A long backlog must not keep this thread from other work either.
+            consume_budget().await;
             if let Some(event) = self.try_next() {
                 return Some(event);
             }
