@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use convoke::Secret;
+use rustix::process::Signal;
 use tokio::runtime::Runtime;
 
 use super::cluster::{self, Cluster, PORT};
@@ -51,7 +52,7 @@ const LISTS: [&str; 9] = [
     "services exporter",
 ];
 /// Requests with short answers. The first write makes every later change of members reach the services.
-const LOOKUPS: [&str; 35] = [
+const LOOKUPS: [&str; 38] = [
     WRITE,
     "GET /v1/kv/config/level",
     "GET /v1/kv?prefix=config/",
@@ -84,6 +85,9 @@ const LOOKUPS: [&str; 35] = [
     "owner key",
     "services db --all",
     "members --tag tier=data",
+    "members --tag tier=data --state alive",
+    "health --safe-to-stop SEED",
+    "maintenance enable --tag tier=data",
     "kv put config/level 2",
     "kv get config/level",
     "tags list",
@@ -100,6 +104,17 @@ const WATCHES: [(&str, &str); 4] = [
     ("watch kv config/ -- cat", "]"),
     ("kv watch config/", "level"),
     ("watch service exporter -- cat", "]"),
+];
+
+/// So many replacements fill both the list of reaped members and the log of events. A smaller cluster is replaced
+/// only once, because the agent would lose contact with one that changes faster.
+const HISTORY_MAX: u32 = 4096;
+const HISTORY_TIME: Duration = Duration::from_secs(16);
+/// Requests that read that history.
+const HISTORY_READS: [&str; 3] = [
+    "GET /v1/status?members=false",
+    "cluster status",
+    "members --forgotten",
 ];
 
 struct Subject<'a> {
@@ -125,11 +140,11 @@ pub(super) fn run(launcher: &Launcher, members: u32) -> anyhow::Result<()> {
         peers,
     };
     for request in LISTS {
-        subject.time_request(request, LIST_SAMPLES)?;
+        subject.time_request(request, "", LIST_SAMPLES)?;
     }
     subject.time_replacements("A replacement, without keys")?;
     for request in LOOKUPS {
-        subject.time_request(request, SAMPLES)?;
+        subject.time_request(request, "", SAMPLES)?;
     }
     for (name, kind, count) in NAMES {
         let mut ask = wire::dns(SocketAddr::from((address(0), DNS_PORT)), name, kind, count)?;
@@ -139,6 +154,7 @@ pub(super) fn run(launcher: &Launcher, members: u32) -> anyhow::Result<()> {
     for (watch, mark) in WATCHES {
         subject.time_watch(watch, mark)?;
     }
+    subject.time_history(members.min(HISTORY_MAX))?;
     ensure!(
         !log.any(|line| line.contains("partition detected")),
         "the agent lost contact with the synthetic members, so the figures are invalid"
@@ -147,8 +163,8 @@ pub(super) fn run(launcher: &Launcher, members: u32) -> anyhow::Result<()> {
 }
 
 impl Subject<'_> {
-    fn time_request(&self, request: &str, samples: usize) -> anyhow::Result<()> {
-        let name = format!("`{request}`");
+    fn time_request(&self, request: &str, remark: &str, samples: usize) -> anyhow::Result<()> {
+        let name = format!("`{request}`{remark}");
         let request = request.replace("SEED", cluster::name_at(cluster::address(0)).as_str());
         if !request.starts_with(char::is_uppercase) {
             let args: Vec<_> = request.split(' ').collect();
@@ -192,6 +208,30 @@ impl Subject<'_> {
         })?;
         report(name, "ms", cost.cpu * 1e3 / f64::from(REPLACEMENTS));
         Ok(())
+    }
+
+    fn time_history(&self, replaced: u32) -> anyhow::Result<()> {
+        (self.launcher).configure(&format!("{CONFIG}cluster.autoclean = \"1s\"\n"))?;
+        self.agent.signal(Signal::HUP)?;
+        self.peers.replace_many(replaced, HISTORY_TIME / replaced);
+        sleep(SETTLE_TIME);
+        let reaped = self.launcher.ask(0, &["members", "--forgotten"])?;
+        report("Reaped members", "", (reaped.lines().count() - 1) as f64);
+        for request in HISTORY_READS {
+            self.time_request(request, ", after a turnover", LIST_SAMPLES)?;
+        }
+        self.launcher.ask(0, &["tags", "set", "history=end"])?;
+        self.time("`monitor --since 1h`", LIST_SAMPLES, || {
+            let mut command = self.launcher.command(0, &["monitor", "--since", "1h"]);
+            let mut child = command
+                .stdout(Stdio::piped())
+                .stderr(Stdio::null())
+                .spawn()?;
+            let mut events = BufReader::new(child.stdout.take().expect("it is piped"));
+            read_through(&mut events, b"set: history")?;
+            child.kill()?;
+            Ok(child.wait().map(drop)?)
+        })
     }
 
     fn time_watch(&self, watch: &str, mark: &str) -> anyhow::Result<()> {
