@@ -51,13 +51,15 @@ impl Fetch {
             };
             return;
         }
-        self.quorum = match is_member && !has_quorum {
-            true => self.quorum.advanced(now, WAIVED_AFTER),
-            false => Wait::Idle,
+        self.quorum = if is_member && !has_quorum {
+            self.quorum.advanced(now, WAIVED_AFTER)
+        } else {
+            Wait::Idle
         };
-        self.reads = match has_quorum {
-            true => Wait::Idle,
-            false => self.reads.advanced(now, READS_WAIVED_AFTER),
+        self.reads = if has_quorum {
+            Wait::Idle
+        } else {
+            self.reads.advanced(now, READS_WAIVED_AFTER)
         };
         self.keys = match phase {
             Phase::Synchronizing if !self.is_waived() => self.keys.advanced(now, UNREADY_AFTER),

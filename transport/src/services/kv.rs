@@ -44,7 +44,7 @@ impl<'a> Kv<'a> {
         }
     }
 
-    /// A handle whose reads use the keys that this node has, even if it is not ready or is out of contact.
+    /// A handle whose reads use the keys that this node has, even if it has not caught up, was removed or is out of contact.
     #[must_use]
     pub fn stale(mut self) -> Self {
         self.allows_stale = true;

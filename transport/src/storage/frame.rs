@@ -59,9 +59,14 @@ pub(super) fn replace(dir: &Path, name: &str, text: String) -> Result<(), StoreE
 }
 
 pub(super) fn to_text(content: &impl Serialize) -> String {
-    let state = serde_json::to_string_pretty(content).expect("the content is plain data");
-    let sum = checksum(&state);
-    format!("{{\n  \"format\": {FORMAT},\n  \"sha256\": \"{sum}\",\n  \"state\": {state}\n}}\n")
+    let mut text = serde_json::to_string_pretty(content).expect("the content is plain data");
+    let sum = checksum(&text);
+    // The address book of a large fleet has tens of megabytes, so it is not copied.
+    text.insert_str(
+        0,
+        &format!("{{\n  \"format\": {FORMAT},\n  \"sha256\": \"{sum}\",\n  \"state\": "),
+    );
+    text + "\n}\n"
 }
 
 pub(super) fn from_bytes<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Unreadable> {

@@ -37,6 +37,8 @@ struct Derived {
     workers: usize,
     /// See [`Members::troubled`].
     troubled: RedBlackTreeSetSync<NodeId>,
+    /// See [`Members::in_maintenance`].
+    in_maintenance: RedBlackTreeSetSync<NodeId>,
     running: Running,
     instances: Index,
 }
@@ -66,6 +68,12 @@ impl Members {
     /// The members that have failed, have left although they may vote, or announce a problem.
     pub(crate) fn troubled(&self) -> impl Iterator<Item = &MemberView> {
         let ids = self.derived.troubled.iter();
+        ids.filter_map(|id| self.by_id.get(id))
+    }
+
+    /// The members whose last profile says that they are in maintenance, whatever their state.
+    pub(crate) fn in_maintenance(&self) -> impl Iterator<Item = &MemberView> {
+        let ids = self.derived.in_maintenance.iter();
         ids.filter_map(|id| self.by_id.get(id))
     }
 
@@ -150,6 +158,8 @@ impl Derived {
         }
         let troubled = [before, after].map(|it| it.filter(is_troubled));
         replace_id(&mut self.troubled, troubled);
+        let in_maintenance = [before, after].map(|it| it.filter(|it| it.is_in_maintenance()));
+        replace_id(&mut self.in_maintenance, in_maintenance);
         self.running.replace(before, after);
         self.instances.replace(before, after);
     }

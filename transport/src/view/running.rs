@@ -14,8 +14,13 @@ use convoke_core::NodeId;
 
 use super::MemberView;
 
-/// The number of arrays. A change copies one of them.
+/// The number of groups into which a member's ID sorts it. A change searches one of them.
 const SHARDS: usize = 64;
+/// The most entries in one array. A change copies one array.
+const CHUNK_MAX: usize = 128;
+
+/// An array stays in its place when it is empty, so that two views can be compared array by array.
+type Shard = Option<Arc<Vec<Arc<[Entry]>>>>;
 
 /// A running member.
 #[derive(Clone, Copy, Debug)]
@@ -44,7 +49,7 @@ struct TagFilter(u64);
 /// The entries are in no particular order.
 #[derive(Clone, Debug)]
 pub(crate) struct Running {
-    shards: Arc<[Option<Arc<Vec<Entry>>>; SHARDS]>,
+    shards: Arc<[Shard; SHARDS]>,
     revision: u32,
 }
 
@@ -74,23 +79,28 @@ impl Running {
             has_zone: member.zone().is_some(),
         });
         let shard = &mut Arc::make_mut(&mut self.shards)[id.0 as usize % SHARDS];
-        let entries = Arc::make_mut(shard.get_or_insert_default());
-        let place = before.and_then(|_| entries.iter().position(|it| it.id == id));
-        match (place, after) {
-            (Some(place), Some(after)) => entries[place] = after,
-            (Some(place), None) => _ = entries.swap_remove(place),
-            (None, after) => {
-                // Doubling would waste a quarter of the memory on average.
-                if entries.len() == entries.capacity() {
-                    entries.reserve_exact(entries.len() / 8 + 1);
-                }
-                entries.extend(after);
+        let chunks = Arc::make_mut(shard.get_or_insert_default());
+        let found = before.and_then(|_| {
+            (chunks.iter().enumerate())
+                .find_map(|(n, chunk)| Some((n, chunk.iter().position(|it| it.id == id)?)))
+        });
+        match (found, after) {
+            (Some((n, place)), Some(after)) => Arc::make_mut(&mut chunks[n])[place] = after,
+            (Some((n, place)), None) => {
+                let mut entries = chunks[n].to_vec();
+                entries.swap_remove(place);
+                chunks[n] = entries.into();
             }
+            (None, Some(after)) => match chunks.iter_mut().find(|it| it.len() < CHUNK_MAX) {
+                Some(chunk) => *chunk = chunk.iter().copied().chain([after]).collect(),
+                None => chunks.push([after].into()),
+            },
+            (None, None) => {}
         }
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Entry> {
-        self.shards.iter().flat_map(entries)
+        self.shards.iter().flat_map(chunks).flat_map(|it| &**it)
     }
 
     /// Every member that has all of these tags, and a few that do not.
@@ -113,14 +123,14 @@ impl Running {
     pub(crate) fn changed_since(&self, earlier: &Self) -> Vec<NodeId> {
         let mut changed = Vec::new();
         for shards in self.shards.iter().zip(earlier.shards.iter()) {
-            let [now, before] = [shards.0, shards.1].map(entries);
+            let [now, before] = [shards.0, shards.1].map(chunks);
             if std::ptr::eq(now, before) {
                 continue;
             }
-            for place in 0..now.len().max(before.len()) {
-                let both = [now, before].map(|it| it.get(place).map(|it| (it.id, it.revision)));
-                if both[0] != both[1] {
-                    changed.extend(both.into_iter().flatten().map(|(id, _)| id));
+            for n in 0..now.len().max(before.len()) {
+                let [now, before] = [now, before].map(|it| it.get(n).map_or(&[][..], |it| it));
+                if !std::ptr::eq(now, before) {
+                    add_differences(now, before, &mut changed);
                 }
             }
         }
@@ -142,8 +152,17 @@ pub(super) fn digest(value: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
 }
 
-fn entries(shard: &Option<Arc<Vec<Entry>>>) -> &[Entry] {
+fn chunks(shard: &Shard) -> &[Arc<[Entry]>] {
     shard.as_ref().map_or(&[], |it| it)
+}
+
+fn add_differences(now: &[Entry], before: &[Entry], changed: &mut Vec<NodeId>) {
+    for place in 0..now.len().max(before.len()) {
+        let both = [now, before].map(|it| it.get(place).map(|it| (it.id, it.revision)));
+        if both[0] != both[1] {
+            changed.extend(both.into_iter().flatten().map(|(id, _)| id));
+        }
+    }
 }
 
 #[cfg(test)]
@@ -178,6 +197,35 @@ mod tests {
                     }
                 }
             }
+        }
+    }
+
+    #[test]
+    fn a_shard_of_several_arrays_has_its_members_and_their_changes() {
+        let view = History::new(1).step();
+        let template = view.members().next().unwrap();
+        let members = (0..).map(|n| MemberView {
+            name: format!("n{n}@h").parse().unwrap(),
+            state: crate::MemberState::Alive,
+            ..template.clone()
+        });
+        let members = members.filter(|it| (it.name.id().0 as usize).is_multiple_of(SHARDS));
+        let members: Vec<_> = members.take(3 * CHUNK_MAX).collect();
+        let mut rng = fastrand::Rng::with_seed(1);
+        let (mut running, mut ids) = (Running::default(), BTreeSet::new());
+        for percent in [100, 90, 0, 0, 50, 100] {
+            let (earlier, mut changed) = (running.clone(), BTreeSet::new());
+            for member in rng.choose_multiple(&members, 2 * CHUNK_MAX + 50) {
+                let before = ids.remove(&member.name.id()).then_some(member);
+                let after = (rng.u8(..100) < percent).then_some(member);
+                running.replace(before, after);
+                ids.extend(after.map(|it| it.name.id()));
+                changed.extend(before.or(after).map(|it| it.name.id()));
+            }
+            let mut listed: Vec<_> = running.iter().map(|it| it.id).collect();
+            listed.sort_unstable();
+            assert!(listed.iter().eq(&ids));
+            assert!(changed.is_subset(&running.changed_since(&earlier).into_iter().collect()));
         }
     }
 

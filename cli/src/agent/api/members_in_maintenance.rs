@@ -112,7 +112,7 @@ impl MembersInMaintenance {
         // The view is taken under the lock, so that no older one follows it.
         let mut entries = self.lock();
         let view = node.view();
-        for member in view.troubled_members().filter(|it| it.is_in_maintenance()) {
+        for member in view.members_in_maintenance() {
             entries.entry(member.name.clone()).or_default();
         }
         let now = Instant::now();

@@ -60,8 +60,15 @@ impl Zone {
         if changes.len() * self.kept.len() > self.members.len() {
             self.kept.clear();
         }
-        for (id, member) in changes {
-            self.replace(id, member.map(MemberView::profile));
+        // Walking the members costs a quarter as much for each as looking them up.
+        if changes.len() > view.size() / 4 && self.kept.is_empty() {
+            let running = view.unordered_members().filter(|it| it.state.is_running());
+            self.members.clear();
+            (self.members).extend(running.map(|it| (it.name.id(), it.profile().clone())));
+        } else {
+            for (id, member) in changes {
+                self.replace(id, member.map(MemberView::profile));
+            }
         }
         self.set_local_zone(view.local_zone());
     }

@@ -139,7 +139,7 @@ fn fits(plan: &Plan, total: Option<u64>) -> Result<(), Exit> {
             Code::Refused,
             format!(
                 "simulating {} nodes needs about {} of memory, but this process can get only {}: \
-                 reduce --nodes, or pass --force",
+                 reduce --nodes, or pass --force. cli/docs/planning.md says what to expect of a larger fleet",
                 words::count(plan.setup.nodes as u64),
                 words::bytes(needed as f64),
                 words::bytes(total as f64)

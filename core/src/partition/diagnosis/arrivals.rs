@@ -20,17 +20,20 @@ pub(crate) struct Arrivals {
     by_address: BTreeMap<SocketAddr, (NodeId, Instant)>,
     /// No arrival is older, so most sweeps need no pass.
     oldest: Instant,
+    has_news: bool,
 }
 
 impl Arrivals {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.by_address.is_empty()
+    /// Whether a member has joined at a recorded address since the last call.
+    pub(crate) fn take_news(&mut self) -> bool {
+        std::mem::take(&mut self.has_news)
     }
 
     pub(crate) fn insert(&mut self, now: Instant, id: NodeId, address: SocketAddr) {
         if self.by_address.len() < ARRIVALS_MAX {
             self.by_address.insert(address, (id, now));
         }
+        self.has_news |= self.by_address.contains_key(&address);
     }
 
     /// Whether another live member, or the local node `me`, has the address of `failed`.

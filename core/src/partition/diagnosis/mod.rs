@@ -296,7 +296,7 @@ impl Partitions {
 
     /// Reclassifies as crashed the lost members whose addresses other members have taken.
     fn dismiss_replaced(&mut self, cx: &Context<'_>) {
-        if self.arrivals.is_empty() {
+        if !self.arrivals.take_news() {
             return;
         }
         let mut replaced: Vec<_> = self.classifier.lost().iter().copied().collect();

@@ -366,7 +366,8 @@ fn slowed_workers_regain_quorum_without_all_asking_the_voters() {
         .map(|node| streams(&world, node) - before[node])
         .max();
     println!("the busiest of {size} members has sent {busiest:?} streams");
-    assert!(busiest < Some(400), "{busiest:?}");
+    // A member with a low ID is asked by others of every higher rank, so its load grows with log N.
+    assert!(busiest < Some(scaled(400, 700)), "{busiest:?}");
 }
 
 #[test]
