@@ -166,9 +166,12 @@ async fn copy_from_a_voter(service: Service) -> Option<()> {
     let node = &service.node;
     node.wait_for(|view| view.quorum() && view.size() > 1)
         .await?;
-    let view = timeout(COPY_WITHIN, wait_for_unexplained_absence(node))
-        .await
-        .ok()??;
+    // Members that went before this node's restart are not in its view, and need not have had a seat.
+    if !node.view().has_unseen_members() && node.absent_members().await.is_empty() {
+        let missed = timeout(COPY_WITHIN, wait_for_unexplained_absence(node));
+        missed.await.ok()??;
+    }
+    let view = node.view();
     // A voter in maintenance may have just returned too.
     let is_fit = |name: &&NodeName| {
         *name != view.local() && view.member(name).is_some_and(MemberView::is_serving)
@@ -199,7 +202,7 @@ async fn copy_from_a_voter(service: Service) -> Option<()> {
 }
 
 /// Waits until the node misses a member of whose maintenance, or of whose reason, it cannot know by itself.
-async fn wait_for_unexplained_absence(node: &Node) -> Option<Arc<View>> {
+async fn wait_for_unexplained_absence(node: &Node) -> Option<()> {
     let misses_members = |view: &View| {
         let stopped = view.count(MemberState::Failed) + view.count(MemberState::Left);
         stopped > 0 || !view.quorum_status().missing().is_empty()
@@ -213,7 +216,7 @@ async fn wait_for_unexplained_absence(node: &Node) -> Option<Arc<View>> {
         if view.troubled_members().any(is_unexplained)
             || view.quorum_status().missing().iter().any(is_unlisted)
         {
-            return Some(view);
+            return Some(());
         }
         sleep(LOOK_INTERVAL).await;
     }

@@ -109,7 +109,8 @@ fn explain(node: &Node, member: &NodeName, error: CallError) -> Problem {
         }
         (CallError::NotRunning(_), Some(_)) => "it has failed, or is cut off".to_owned(),
         (CallError::NotRunning(_), None) => {
-            "it is not in the cluster: `convoke members` lists the full names".to_owned()
+            "it is not in the cluster, or was reaped: `convoke members` lists the full names"
+                .to_owned()
         }
         (CallError::NoHandler(_), Some(it)) if *it.version == *env!("CARGO_PKG_VERSION") => {
             "it is still starting, or is not an agent".to_owned()

@@ -29,6 +29,26 @@ fn the_manuals_line_for_scripts_stores_any_value() {
 }
 
 #[test]
+fn the_manuals_filter_restores_only_the_deleted_keys() {
+    convoke_tests::require("jq");
+    let page = include_str!("../../../../cli/docs/production.md");
+    let line = page.split('`').find(|code| code.starts_with("jq "));
+    let line = line.expect("the page has the line");
+    let (fleet, folder) = (Fleet::new(), tempfile::tempdir().unwrap());
+    let node = fleet.start(1);
+    let script = format!(
+        r#"convoke() {{ "$0" "$@"; }}; PATH={path:?}; cd {folder:?}
+        convoke kv put lost old; convoke kv put kept old; convoke kv list --json >old.json
+        convoke kv delete lost; convoke kv put kept new; convoke kv list --json >new.json
+        {line}"#,
+        path = std::env::var("PATH").unwrap(),
+        folder = folder.path().to_str().unwrap(),
+    );
+    convoke_tests::run(&mut wrapped(&["sh", "-ec", &script], &fleet.command(&[]))).expect_code(0);
+    assert_eq!(output(&node, &["kv", "list"]), "kept = new\nlost = old\n");
+}
+
+#[test]
 fn keys_are_written_read_listed_watched_and_deleted() {
     let fleet = Fleet::new();
     let mut nodes = cluster(&fleet, 3, |_, launch| quick(launch));

@@ -34,12 +34,8 @@ pub(in crate::agent::api) fn serve(service: &Service) {
         service,
         HANDLER,
         async |service: Service, _, group: Vec<NodeId>| {
-            if group.len() == 1 {
-                check_alone(&service).await?;
-            } else {
-                check_engine(&service)?;
-                check_data(&service, &group).await?;
-            }
+            check_engine(&service)?;
+            check_data(&service, &group).await?;
             Ok(restart_warnings(&report::status(&service).await))
         },
     );
@@ -74,10 +70,6 @@ pub(in crate::agent::api) async fn safe_to_stop_together(
         ));
     }
     let group: Vec<_> = members.iter().map(NodeName::id).collect();
-    // A single member gives the same answer as on its own host.
-    if members.len() == 1 {
-        return ask_members(&service, members, &group).await;
-    }
     check_quorum_without(&service, &group)?;
     let (answer, relays) = tokio::join!(
         ask_members(&service, members, &group),

@@ -170,3 +170,28 @@ fn after_disable_a_tag_returns_only_if_its_latest_probe_passed() {
         wait_for_tags(&node, &node, "a=1 b=1");
     }
 }
+
+#[test]
+fn a_restarted_member_still_knows_of_a_reaped_host_in_maintenance() {
+    let fleet = Fleet::new();
+    let mut nodes = crate::services::cluster(&fleet, 4, |n, launch| {
+        let tag = format!("rack=r{n}");
+        (launch.args(&["--tag", &tag, "--set", "cluster.autoclean=1s"])).unhurried()
+    });
+    let off = nodes[3].name.clone();
+    (nodes[0].convoke(&["maintenance", "enable", &off])).expect_code(0);
+    for node in &nodes[..3] {
+        node.wait_for_status_line(&["Not serving:", &off]);
+    }
+    nodes[3].terminate();
+    for node in &nodes[..3] {
+        node.wait_for_status_line(&["Reaped:"]);
+    }
+    nodes[0].terminate();
+    nodes[0].restart();
+    nodes[0].wait_for_status_line(&["members_in_maintenance", &off]);
+    convoke_tests::eventually("the host is named as missed", || {
+        let missed = nodes[0].convoke(&["maintenance", "disable", "--tag", "rack=r4"]);
+        (missed.code == Some(1) && missed.stderr.contains(&off)).ok_or(missed.stderr)
+    });
+}

@@ -80,6 +80,10 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
         &of_members(json!({"enabled": true, "tags": ["no=body"]})),
     );
     let may_stop = |nodes| post("/v1/cluster/safe-to-stop", &json!({"nodes": nodes}));
+    // A named member may lose power, which two do not survive.
+    api.expect_problem(503, "unsafe-to-stop", &may_stop(json!([other.name])));
+    let third = fleet.start(3);
+    third.join(&node.name);
     wait_for(&200, || api.send(&may_stop(json!([other.name]))).status);
     api.expect_problem(
         503,
@@ -87,6 +91,8 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
         &may_stop(json!([node.name, other.name])),
     );
     api.expect(400, &may_stop(json!([])));
+    third.convoke(&["cluster", "leave"]).expect_code(0);
+    wait_for(&2, || node.view().cluster.voting.voters);
     for path in api.paths("get") {
         let path = path.replace("{name}", &other.name).replace("{key}", "key");
         let path = path.replace("{election}", "held");
