@@ -3,6 +3,11 @@
 use convoke_core::message::{Failed, Rumor};
 use convoke_core::{Instance, NodeId, Profile};
 
+/// The members in a rack.
+pub(crate) const RACK: usize = 40;
+/// A rolling restart has this many waves.
+pub(crate) const WAVES: usize = 10;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     /// It goes silent, and this member declares it failed.
@@ -17,7 +22,8 @@ pub(crate) enum Change {
 impl Change {
     /// The rumor about the member with this profile.
     pub(crate) fn rumor(self, member: &Profile) -> Rumor {
-        let (id, mut next) = (member.id(), member.clone());
+        let id = member.id();
+        let mut next = member.clone();
         let life = member.life;
         next.life.incarnation.0 += 1;
         match self {

@@ -155,7 +155,8 @@ impl Cluster {
         numbers: &[u32],
         change: impl Fn(&Profile) -> Rumor,
     ) -> Vec<Vec<u8>> {
-        let (mut batches, mut bytes) = (Vec::<Vec<_>>::new(), RUMORS_BYTES_MAX);
+        let mut batches: Vec<Vec<_>> = Vec::new();
+        let mut bytes = 0;
         for ip in numbers.iter().copied().map(address) {
             let member = self.engine.member(name_at(ip).id());
             let rumor = change(&member.expect("nobody is reaped").profile);

@@ -16,7 +16,7 @@ use tokio::runtime::Runtime;
 
 use super::cluster::{self, Cluster, PORT};
 use super::peers::Peers;
-use crate::change::Change;
+use crate::change::{Change, RACK, WAVES};
 use crate::harness::address;
 use crate::harness::agent::{Agent, DNS_PORT, HTTP_PORT, Launcher};
 use crate::harness::meter::{Meter, Scope};
@@ -30,9 +30,6 @@ handlers.run = ["member_failed=true"]
 "#;
 /// The most rumors that a node passes on at once.
 const FLUSH: usize = 256;
-const RACK: usize = 40;
-/// A rolling restart has this many waves.
-const WAVES: usize = 10;
 /// The pause between two probes of one kind.
 const PING_GAP: Duration = Duration::from_millis(20);
 const REQUEST_GAP: Duration = Duration::from_millis(500);
@@ -150,7 +147,8 @@ impl Subject {
         figure: fn(&mut Worst) -> &mut f64,
         mut probe: impl FnMut() + Send + 'static,
     ) {
-        let (pid, worst) = (self.pid, self.worst.clone());
+        let pid = self.pid;
+        let worst = self.worst.clone();
         thread::spawn(move || {
             while let Ok(bytes) = Scope::Processes(vec![pid]).memory("RssAnon") {
                 let before = cpu(pid, thread);
@@ -186,10 +184,8 @@ impl Subject {
         work: impl FnOnce() -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         let process = Scope::Processes(vec![self.pid]);
-        let (meter, before) = (
-            Meter::start(process.clone())?,
-            cpu(self.pid, self.node_thread),
-        );
+        let meter = Meter::start(process.clone())?;
+        let before = cpu(self.pid, self.node_thread);
         work()?;
         loop {
             let quiet = Meter::start(process.clone())?;
@@ -198,7 +194,8 @@ impl Subject {
                 break;
             }
         }
-        let (all, node) = (meter.read()?.cpu, cpu(self.pid, self.node_thread) - before);
+        let all = meter.read()?.cpu;
+        let node = cpu(self.pid, self.node_thread) - before;
         report(format!("{name}: CPU"), "ms", all * 1e3);
         // The probes would dominate a smaller event.
         if changes > RACK {

@@ -11,13 +11,10 @@ use convoke_core::{
 };
 
 use super::sample::{Sample, contact};
-use crate::change::Change;
+use crate::change::{Change, RACK, WAVES};
 use crate::harness::record::Record;
 
 const ENGINES: usize = 12;
-const RACK: usize = 40;
-/// A rolling restart has this many waves.
-const WAVES: usize = 10;
 /// The time in which the updates of each kind of event enter, as in the full simulator.
 const DECLARATIONS_TIME: Duration = Duration::from_secs(3);
 const REFUTATIONS_TIME: Duration = Duration::from_millis(200);
@@ -116,7 +113,8 @@ impl Fleet {
         time: Duration,
     ) -> anyhow::Result<()> {
         self.sample.run_for(REST);
-        let (mut worst, bytes) = (Times::default(), self.sample.bytes);
+        let mut worst = Times::default();
+        let bytes = self.sample.bytes;
         for (members, change) in steps {
             let times = self
                 .step(members.clone(), *change, time)
@@ -158,7 +156,8 @@ impl Fleet {
         change: Change,
         time: Duration,
     ) -> anyhow::Result<Times> {
-        let (sample, mut awaited) = (&mut self.sample, Vec::new());
+        let sample = &mut self.sample;
+        let mut awaited = Vec::new();
         let began = sample.now;
         for member in &mut self.members[members] {
             let rumor = change.rumor(member);
@@ -176,7 +175,8 @@ impl Fleet {
         sample.engines[0].set_tags(sample.now, tags)?;
         sample.drain(0);
         let own = Rumor::Alive(sample.engines[0].profile().clone());
-        let (mut lists, mut ends) = ([awaited, vec![(own.id(), own.standing())]], [None; 2]);
+        let mut lists = [awaited, vec![(own.id(), own.standing())]];
+        let mut ends = [None; 2];
         loop {
             for (list, end) in lists.iter_mut().zip(&mut ends) {
                 let is_known = |(id, standing): &mut _| {

@@ -42,7 +42,7 @@ const COPIED_MAX: usize = 512;
 /// How long the engine may take to list the absent members.
 const ABSENT_WAIT: Duration = Duration::from_secs(1);
 
-/// Clones share the record.
+/// Clones share the record. Requests and two tasks of the agent take the lock, but the protocol task never does.
 #[derive(Clone, Default)]
 pub(super) struct MembersInMaintenance(Arc<Mutex<BTreeMap<NodeName, Entry>>>);
 

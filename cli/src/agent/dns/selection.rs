@@ -32,7 +32,8 @@ impl Selection {
     /// `None` for a name that does not select members.
     pub(super) fn parse(key: &Key) -> Option<Self> {
         let labels: Vec<_> = key.labels().collect();
-        let (mut tags, mut rest) = (Vec::new(), &[][..]);
+        let mut tags = Vec::new();
+        let mut rest = &[][..];
         let only = |wanted| {
             Some(Self {
                 tags: Vec::new(),

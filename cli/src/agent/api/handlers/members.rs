@@ -97,7 +97,8 @@ pub(super) fn describe(
     view: Arc<View>,
     names: Vec<NodeName>,
 ) -> (impl Stream<Item = Result<Member, Problem>>, usize) {
-    let (seats, held_bytes) = (Seats::of(&view), size_of_val(&*names));
+    let seats = Seats::of(&view);
+    let held_bytes = size_of_val(&*names);
     let describe = move |name| Some(Ok(Member::of(&node, &seats, view.member(&name)?)));
     (
         stream::iter(names.into_iter().filter_map(describe)),
