@@ -33,7 +33,8 @@ const FLUSH: usize = 256;
 /// The pause between two probes of one kind.
 const PING_GAP: Duration = Duration::from_millis(20);
 const REQUEST_GAP: Duration = Duration::from_millis(500);
-/// An event has ended once the agent has used less than a twentieth of a core for this long.
+/// An event has ended once the agent has used less than a fifth of a core for this long. While a zone is lost,
+/// the probes and the dials of failed members keep using about a tenth.
 const QUIET_TIME: Duration = Duration::from_secs(2);
 
 /// The worst that the probes have seen since the last report.
@@ -190,7 +191,7 @@ impl Subject {
         loop {
             let quiet = Meter::start(process.clone())?;
             sleep(QUIET_TIME);
-            if quiet.read()?.cpu < QUIET_TIME.as_secs_f64() / 20.0 {
+            if quiet.read()?.cpu < QUIET_TIME.as_secs_f64() / 5.0 {
                 break;
             }
         }
