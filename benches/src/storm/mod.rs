@@ -63,18 +63,27 @@ pub fn main() -> anyhow::Result<()> {
 mod tests {
     use super::*;
 
+    /// A node gets updates from four members, each as fast as it can pass them on itself.
+    #[test]
+    #[ignore = "takes half a minute; tests/run --long runs it"]
+    fn a_hundred_thousand_members_heal_without_overflowing_the_queue() {
+        assert_heal(100_000, [3.0, 1.0]);
+    }
+
     /// At the rate of one flush for each gossip interval, these would take 4.5 s and 2.8 s.
     #[test]
     fn ten_thousand_members_heal_without_a_backlog() {
-        let mut fleet = events::Fleet::new(&Config::lan(), 10_000);
+        assert_heal(10_000, [1.0, 1.0]);
+    }
+
+    fn assert_heal(members: usize, seconds_max: [f64; 2]) {
+        let mut fleet = events::Fleet::new(&Config::lan(), members);
         fleet.lose_and_heal_a_zone().unwrap();
-        for name in ["The heal: known to all", "The heal: an unrelated update"] {
+        let names = ["The heal: known to all", "The heal: an unrelated update"];
+        for (name, max) in names.into_iter().zip(seconds_max) {
             let record = fleet.records.iter().find(|it| it.name == name).unwrap();
-            assert!(
-                record.samples.median() < 1.0,
-                "{name}: {}",
-                record.samples.median()
-            );
+            let seconds = record.samples.median();
+            assert!(seconds < max, "{name}: {seconds}");
         }
     }
 }

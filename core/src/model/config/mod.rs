@@ -198,7 +198,7 @@ impl Config {
             members_max: 131_072,
             tombstones_max: 65_536,
             address_book_max: 4096,
-            rumors_max: 16_384,
+            rumors_max: 131_072,
             relays_max: 256,
         }
     }
