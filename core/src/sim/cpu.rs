@@ -20,6 +20,8 @@ pub struct Machine {
     pub packet: Duration,
     /// CPU time per handshake, at each end.
     pub handshake: Duration,
+    /// CPU time to apply, publish and log the change of one member.
+    pub update: Duration,
     /// The index of one slow node, and the factor by which its costs are multiplied.
     pub slow: Option<(usize, u32)>,
     /// Number of cores that all processes share, from 1 to 64. `None` gives each its own core.
@@ -28,25 +30,27 @@ pub struct Machine {
 
 impl Machine {
     /// One core per node, with costs measured over real QUIC: 10 µs per packet and 650 µs per
-    /// handshake, at each end.
+    /// handshake, at each end, and an agent's 70 µs per update.
     pub const MEASURED: Self = Self {
         packet: Duration::from_micros(10),
         handshake: Duration::from_micros(650),
+        update: Duration::from_micros(70),
         slow: None,
         cores: None,
     };
 
     /// All nodes share two cores. The measured costs include kernel work and task wake-ups: 25 µs
-    /// per packet and 850 µs per handshake, at each end.
+    /// per packet and 850 µs per handshake, at each end. A [`SharedHost`] adds the other work of an agent.
     pub const CROWDED: Self = Self {
         packet: Duration::from_micros(25),
         handshake: Duration::from_micros(850),
+        update: Duration::ZERO,
         slow: None,
         cores: Some(2),
     };
 
     pub(super) fn is_free(&self) -> bool {
-        self.packet.is_zero() && self.handshake.is_zero()
+        self.packet.is_zero() && self.handshake.is_zero() && self.update.is_zero()
     }
 
     pub(super) fn shared_cores(&self) -> Option<usize> {

@@ -91,7 +91,6 @@ fn shared_cpu(nodes: usize, share: f64) -> Machine {
     Machine {
         packet: PACKET.mul_f64(scale),
         handshake: HANDSHAKE.mul_f64(scale),
-        slow: None,
-        cores: Some(2),
+        ..Machine::CROWDED
     }
 }

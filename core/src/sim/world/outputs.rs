@@ -164,6 +164,10 @@ impl<P: Protocol> World<P> {
     }
 
     fn on_changed(&mut self, number: usize, id: NodeId) {
+        let cost = self.machine.update;
+        if !cost.is_zero() {
+            self.cx().task(number).spend(cost);
+        }
         let node = &mut self.nodes[number];
         if self.keeps_events {
             node.changed.insert(id);

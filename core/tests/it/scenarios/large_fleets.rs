@@ -285,7 +285,7 @@ fn a_voter_that_is_slowed_when_a_rack_fails_has_quorum_by_the_answers_of_the_oth
         .cut_into(&[(0..96).collect(), (96..100).collect()]);
     world.run_for(s(3));
     world.burdens = vec![Burden::None; 100];
-    world.burdens[0] = Burden::quota(5, 500);
+    world.burdens[0] = Burden::quota(5, 700);
     let slowed = world.run_until(s(8), |world| world.nodes[0].engine().slowdown() > 1);
     slowed.expect("the burst slows the voter");
     world.burdens.clear();
@@ -408,6 +408,34 @@ fn the_bound_holds_with_three_and_five_voters_among_1000() {
     };
     let voters: [fn(usize) -> bool; 2] = [|node| node < 3, |node| node < 5];
     check_all(voters.into_iter().flat_map(with), 2);
+}
+
+#[test]
+fn workers_keep_quorum_when_a_third_of_the_fleet_fails() {
+    let size = scaled(240, 2000);
+    let mut world = fleet(1, size, Net::Lan, |node| node < 5);
+    world.keeps_events = false;
+    let survivors = size * 2 / 3;
+    (survivors..size).for_each(|worker| world.crash(worker));
+    let lacks_quorum = |world: &World| with_quorum(world) != world.running();
+    assert_eq!(world.run_until(s(30), lacks_quorum), None);
+    assert!(world.is_converged() && world.nodes[0].engine().size() == survivors);
+}
+
+/// An update costs each of 100 nodes 500 times as much, so that each does the work of one among 50,000.
+#[test]
+fn the_cpu_time_of_fifty_thousand_members_slows_a_heal_and_fails_nobody() {
+    let mut world = fleet(1, 100, Net::Lan, |node| node < 5);
+    world.machine.update *= 500;
+    world.network.cut_into(&[group(0, 67), group(67, 100)]);
+    let lacks_quorum = |world: &World| !with_quorum(world).starts_with(&group(0, 67));
+    assert_eq!(world.run_until(s(40), lacks_quorum), None);
+    world.network.mend();
+    let since = world.now;
+    let took = world.run_until(s(10), World::is_converged);
+    assert!(took.is_some_and(|took| took > s(2)), "{took:?}");
+    assert_eq!(world.run_until(s(10), lacks_quorum), None);
+    assert_eq!(world.wrong_failures(since).len(), 0);
 }
 
 #[test]
