@@ -1,4 +1,4 @@
-// Runs nodes of HashiCorp's memberlist with its LAN defaults, for the convergence benchmark.
+// Runs nodes of HashiCorp's memberlist with its LAN defaults, for the convergence and capacity benchmarks.
 //
 // It reads one command per line, and answers with "ok" or "failed", the command and its node:
 //
@@ -50,7 +50,7 @@ func (e events) NotifyJoin(node *memberlist.Node) { e.saw(node, "up") }
 // A leave is not distinguished from a failure.
 func (e events) NotifyLeave(node *memberlist.Node) { e.saw(node, "failed") }
 
-func (e events) NotifyUpdate(*memberlist.Node) {}
+func (e events) NotifyUpdate(node *memberlist.Node) { e.saw(node, "up") }
 
 // bound connects from its node's own address: otherwise a partition would not affect TCP.
 type bound struct {

@@ -319,7 +319,7 @@ pub(super) fn address(number: u32) -> Ipv4Addr {
     crate::harness::address(number as usize + 1)
 }
 
-fn profile(number: u32) -> Arc<Profile> {
+pub(super) fn profile(number: u32) -> Arc<Profile> {
     let role = if number == 0 { "" } else { NONVOTER };
     Arc::new(Profile {
         name: name_at(address(number)),

@@ -6,6 +6,7 @@
 mod cluster;
 mod events;
 mod features;
+mod memberlist;
 mod peers;
 mod steps;
 mod turnover;
@@ -17,8 +18,8 @@ use anyhow::ensure;
 use clap::Parser;
 
 use crate::harness::agent::{Kind, Launcher};
-use crate::harness::namespace;
 use crate::harness::report::{self, Run};
+use crate::harness::{namespace, program};
 
 /// Measure one agent among many synthetic members
 #[derive(Debug, Parser)]
@@ -41,6 +42,9 @@ struct Args {
     /// Instead of the usual steps, lose and heal a zone and a rack, and restart and retag the whole fleet
     #[arg(long, conflicts_with_all = ["turnover", "features"])]
     events: bool,
+    /// Also measure HashiCorp's memberlist, which needs Go
+    #[arg(long, requires = "events")]
+    memberlist: bool,
     /// Seconds after which the watchdog ends a run, in addition to the time that --turnover needs
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     deadline: u64,
@@ -53,7 +57,10 @@ struct Args {
 pub fn main() -> anyhow::Result<()> {
     let args = Args::parse();
     let measured = args.turnover.map(Duration::from_secs);
-    namespace::serve(|members, namespace| {
+    namespace::serve(|(members, peer): (u32, Option<PathBuf>), namespace| {
+        if let Some(peer) = peer {
+            return memberlist::run(&peer, members);
+        }
         let launcher = Launcher {
             fleet: measured.is_none() && !args.features && !args.events,
             has_one_arena: args.events,
@@ -69,15 +76,19 @@ pub fn main() -> anyhow::Result<()> {
     });
     Kind::Convoke.find(&args.program)?;
     let extra = measured.map_or(Duration::ZERO, |time| time + turnover::OVERHEAD);
+    let deadline = Duration::from_secs(args.deadline) + extra;
+    let folder = tempfile::tempdir()?;
+    let mut subjects = vec![("", None)];
+    if args.memberlist {
+        subjects.push((", memberlist", Some(program::memberlist(folder.path())?)));
+    }
     let mut runs = Vec::new();
     for members in &args.members {
-        let mut run = Run::new(format!("{members} members"));
-        namespace::supervise(
-            &mut run,
-            members,
-            Duration::from_secs(args.deadline) + extra,
-        )?;
-        runs.push(run);
+        for (subject, peer) in &subjects {
+            let mut run = Run::new(format!("{members} members{subject}"));
+            namespace::supervise(&mut run, &(members, peer), deadline)?;
+            runs.push(run);
+        }
     }
     report::print(&runs);
     ensure!(

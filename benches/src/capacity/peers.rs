@@ -17,7 +17,7 @@ use quinn::{Connection, Endpoint, Incoming, RecvStream, SendStream};
 use super::cluster::{self, Cluster, PORT, RPC_PORT};
 
 /// The number of neighbors from which a node receives each update.
-const COPIES: usize = 4;
+pub(super) const COPIES: usize = 4;
 /// The first byte of the stream that carries the services' messages.
 const MESSAGE_STREAM: u8 = 0;
 /// The same for a call.

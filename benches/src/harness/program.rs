@@ -1,6 +1,7 @@
 //! Finds the programs that benchmarks run.
 
 use std::env;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -20,6 +21,24 @@ pub(crate) fn in_path(name: &str, package: &str) -> anyhow::Result<PathBuf> {
     let mut files = env::split_paths(&folders).map(|folder| folder.join(name));
     let found = files.find(|file| file.is_file());
     found.with_context(|| format!("cannot find {name}: install {package}"))
+}
+
+/// Builds the adapter for HashiCorp's memberlist in `folder`. It does so offline, from the sources in Debian's packages.
+pub(crate) fn memberlist(folder: &Path) -> anyhow::Result<PathBuf> {
+    let source = include_str!("../../peers/memberlist.go");
+    fs::write(folder.join("memberlist.go"), source)?;
+    let output = Command::new(in_path("go", "golang-go")?)
+        .envs([("GO111MODULE", "off"), ("GOPATH", "/usr/share/gocode")])
+        .env_remove("GOFLAGS")
+        .args(["build", "-o", "memberlist", "memberlist.go"])
+        .current_dir(folder)
+        .output()?;
+    ensure!(
+        output.status.success(),
+        "go build failed; install golang-github-hashicorp-memberlist-dev:\n{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(folder.join("memberlist"))
 }
 
 /// The path of the `convoke` program: `given` (from `--program`), or else the one beside this

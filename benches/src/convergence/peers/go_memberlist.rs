@@ -1,9 +1,7 @@
 //! HashiCorp's memberlist with `DefaultLANConfig`. All nodes run in the Go program in `benches/peers`.
 
 use std::collections::HashMap;
-use std::fs;
 use std::io::{BufRead, BufReader, Write as _};
-use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -15,28 +13,9 @@ use tokio::sync::oneshot;
 use super::super::subject::Subject;
 use super::super::task::Task;
 use super::super::views::Watcher;
+use crate::harness::address;
 use crate::harness::log::Status;
 use crate::harness::meter::Scope;
-use crate::harness::{address, program};
-
-const SOURCE: &str = include_str!("../../../peers/memberlist.go");
-
-/// Builds the program offline, from the sources in Debian's packages.
-pub(super) fn build(folder: &Path) -> anyhow::Result<PathBuf> {
-    fs::write(folder.join("memberlist.go"), SOURCE)?;
-    let output = Command::new(program::in_path("go", "golang-go")?)
-        .envs([("GO111MODULE", "off"), ("GOPATH", "/usr/share/gocode")])
-        .env_remove("GOFLAGS")
-        .args(["build", "-o", "memberlist", "memberlist.go"])
-        .current_dir(folder)
-        .output()?;
-    ensure!(
-        output.status.success(),
-        "go build failed; install golang-github-hashicorp-memberlist-dev:\n{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    Ok(folder.join("memberlist"))
-}
 
 /// The Go process, which ends with the round's namespace.
 pub(super) struct GoMemberlist {

@@ -12,6 +12,7 @@ use super::measure::measure;
 use super::subject::Engine;
 use super::task::Task;
 use crate::harness::namespace::Namespace;
+use crate::harness::program;
 use go_memberlist::GoMemberlist;
 
 /// Builds the Go program if a task needs it. Dropping the returned directory deletes the program.
@@ -21,7 +22,7 @@ pub(super) fn prepare(tasks: &mut [Task]) -> anyhow::Result<Option<TempDir>> {
         return Ok(None);
     }
     let folder = tempfile::tempdir()?;
-    let program = go_memberlist::build(folder.path())?;
+    let program = program::memberlist(folder.path())?;
     for task in tasks.iter_mut().filter(|task| is_go(task)) {
         task.program.clone_from(&program);
     }
