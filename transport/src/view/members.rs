@@ -7,7 +7,7 @@ use std::hash::BuildHasherDefault;
 use std::sync::{Arc, OnceLock};
 
 use convoke_core::{IdHasher, NodeId, NodeName, Profile};
-use rpds::{HashTrieMapSync, RedBlackTreeSetSync};
+use rpds::{HashTrieMapSync, RedBlackTreeMapSync, RedBlackTreeSetSync};
 
 use crate::view::instances::{Index, replace_id};
 use crate::view::running::Running;
@@ -35,8 +35,9 @@ struct Derived {
     holders: usize,
     /// The number of running workers.
     workers: usize,
-    /// See [`Members::troubled`].
-    troubled: RedBlackTreeSetSync<NodeId>,
+    /// See [`Members::troubled`]. After the loss of a zone, looking each up by its ID and sorting them would
+    /// take several times as long as reading these copies.
+    troubled: RedBlackTreeMapSync<NodeName, MemberView>,
     /// See [`Members::in_maintenance`].
     in_maintenance: RedBlackTreeSetSync<NodeId>,
     running: Running,
@@ -65,10 +66,9 @@ impl Members {
         self.derived.workers
     }
 
-    /// The members that have failed, have left although they may vote, or announce a problem.
+    /// The members that have failed, have left although they may vote, or announce a problem, sorted by name.
     pub(crate) fn troubled(&self) -> impl Iterator<Item = &MemberView> {
-        let ids = self.derived.troubled.iter();
-        ids.filter_map(|id| self.by_id.get(id))
+        self.derived.troubled.values()
     }
 
     /// The members whose last profile says that they are in maintenance, whatever their state.
@@ -156,8 +156,11 @@ impl Derived {
             self.holders += usize::from(is_holder(after));
             self.workers += usize::from(is_running_worker(after));
         }
-        let troubled = [before, after].map(|it| it.filter(is_troubled));
-        replace_id(&mut self.troubled, troubled);
+        match [before, after].map(|it| it.filter(is_troubled)) {
+            [_, Some(after)] => self.troubled.insert_mut(after.name.clone(), after.clone()),
+            [Some(before), None] => _ = self.troubled.remove_mut(&before.name),
+            [None, None] => {}
+        }
         let in_maintenance = [before, after].map(|it| it.filter(|it| it.is_in_maintenance()));
         replace_id(&mut self.in_maintenance, in_maintenance);
         self.running.replace(before, after);
@@ -165,10 +168,11 @@ impl Derived {
     }
 }
 
-/// A refutation changes only the incarnation, on which nothing derived depends.
+/// A refutation changes only the incarnation, on which nothing derived depends, except the copy of a troubled member.
 fn is_equivalent(before: &MemberView, after: &MemberView) -> bool {
     let [a, b] = [before, after].map(MemberView::profile);
     before.state == after.state
+        && !is_troubled(&after)
         && (Arc::ptr_eq(a, b)
             || (a.instance, a.address, &a.version, &a.tags)
                 == (b.instance, b.address, &b.version, &b.tags))
@@ -243,10 +247,8 @@ mod tests {
                 let members = history.step().members;
                 let workers = members.iter().filter(|it| is_running_worker(it));
                 assert_eq!(members.workers(), workers.count(), "seed {seed}");
-                let mut troubled: Vec<_> = members.troubled().collect();
-                troubled.sort_by_key(|it| &it.name);
                 let expected = members.iter().filter(is_troubled);
-                assert!(expected.eq(troubled), "seed {seed}");
+                assert!(expected.eq(members.troubled()), "seed {seed}");
             }
         }
     }

@@ -44,6 +44,8 @@ pub(in crate::agent::api) async fn status(
         for member in view.members() {
             names.push(member.name.clone());
             (status.running_nodes).extend(member.state.is_running().then(|| member.name.clone()));
+            // In a large fleet, a probe of `/readyz` must not wait for this loop.
+            tokio::task::coop::consume_budget().await;
         }
     }
     let text = serde_json::to_string(&status).expect("a status is plain data");
