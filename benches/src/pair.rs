@@ -4,7 +4,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use convoke::identity::{GOSSIP_ALPN, server_name};
-use convoke::{Identity, Network, NodeName, Secret, Udp};
+use convoke::{Network, NodeName, Secret, TlsIdentity, Udp};
 use quinn::{ClientConfig, Connection, Endpoint};
 use tokio::runtime::{Builder, Runtime};
 
@@ -16,7 +16,7 @@ const PROBE: &[u8] = &[7; 24];
 pub struct Pair {
     runtime: Runtime,
     client: Endpoint,
-    identity: Identity,
+    identity: TlsIdentity,
     server: SocketAddr,
     server_name: String,
 }
@@ -73,15 +73,15 @@ impl Pair {
     }
 }
 
-fn identity(n: u8, secret: &Secret) -> Identity {
+fn identity(n: u8, secret: &Secret) -> TlsIdentity {
     let name: NodeName = format!("convoke{n}@127.0.0.1")
         .parse()
         .expect("a valid name");
-    Identity::new(&name, secret).expect("a certificate can be made")
+    TlsIdentity::new(&name, secret).expect("a certificate can be made")
 }
 
 /// Uses a node's kind of socket, so that it is counted too, and has to work under Valgrind.
-fn endpoint(identity: &Identity) -> Endpoint {
+fn endpoint(identity: &TlsIdentity) -> Endpoint {
     let socket = Udp
         .bind((Ipv4Addr::LOCALHOST, 0).into())
         .expect("a free port");

@@ -236,8 +236,8 @@ impl Callbacks {
         self
     }
 
-    /// Sets the callback that runs after a change of cluster. Its second argument is `false` if the
-    /// change was abandoned and the node is still in its previous cluster.
+    /// Sets the callback that runs after a change of cluster. Its second argument tells whether the
+    /// change took effect. It is always `true`, because a change that was prepared is never abandoned.
     #[must_use]
     pub fn on_resume<F, Fut>(mut self, resume: F) -> Self
     where

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, bail};
 use convoke::identity::{GOSSIP_ALPN, RPC_ALPN, peer_name};
-use convoke::{Identity, Secret};
+use convoke::{Secret, TlsIdentity};
 use convoke_core::message::Rumor;
 use convoke_core::services::{Message, Now, Output, QueryReply, Services, ServicesConfig};
 use convoke_core::{Class, Contact, NodeName, Profile, codec};
@@ -66,7 +66,7 @@ impl Peers {
         protocol: &'static [u8],
         secret: Arc<Secret>,
     ) -> anyhow::Result<Endpoint> {
-        let seed = Identity::new(&cluster::name_at(cluster::address(0)), &secret)?;
+        let seed = TlsIdentity::new(&cluster::name_at(cluster::address(0)), &secret)?;
         let address = (Ipv4Addr::UNSPECIFIED, port).into();
         let endpoint = Endpoint::server(seed.server_config(protocol), address)?;
         let accepting = endpoint.clone();
@@ -153,7 +153,7 @@ impl Peers {
             incoming.ignore();
             return Ok(());
         }
-        let identity = Identity::new(&cluster::name_at(ip), &secret)?;
+        let identity = TlsIdentity::new(&cluster::name_at(ip), &secret)?;
         let config = Arc::new(identity.server_config(protocol));
         let connection = incoming.accept_with(config)?.await?;
         let agent = Contact {

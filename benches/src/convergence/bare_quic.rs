@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use convoke::identity::{GOSSIP_ALPN, server_name};
-use convoke::{Identity, Network as _, NodeName, Secret, Udp};
+use convoke::{Network as _, NodeName, Secret, TlsIdentity, Udp};
 use fastrand::Rng;
 use quinn::{ClientConfig, Connection, ConnectionError, Endpoint, Incoming, TokioRuntime};
 use tokio::sync::Barrier;
@@ -56,7 +56,7 @@ impl Subject for BareQuic {
 
     async fn start(&self, watcher: Watcher) -> anyhow::Result<Self::Node> {
         let number = watcher.observer();
-        let identity = Identity::new(&name(number), &self.secret)?;
+        let identity = TlsIdentity::new(&name(number), &self.secret)?;
         let endpoint = listen(number, &identity)?;
         let node = Arc::new(Node {
             endpoint,
@@ -134,7 +134,7 @@ fn name(number: usize) -> NodeName {
     name.expect("a valid name")
 }
 
-fn listen(number: usize, identity: &Identity) -> io::Result<Endpoint> {
+fn listen(number: usize, identity: &TlsIdentity) -> io::Result<Endpoint> {
     let socket = Udp.bind((harness::address(number), PORT).into())?;
     let server = identity.server_config(GOSSIP_ALPN);
     let runtime = Arc::new(TokioRuntime);

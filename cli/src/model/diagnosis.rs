@@ -142,13 +142,13 @@ mod tests {
             address: None,
             answered: None,
             is_myself: false,
-            steps: Check::ALL.map(|check| (check, outcome(check))).into(),
+            steps: Check::FOR_JOIN.map(|check| (check, outcome(check))).into(),
         }
     }
 
     #[test]
     fn the_first_failed_check_gives_the_verdict_and_the_fix() {
-        for check in Check::ALL {
+        for check in Check::FOR_JOIN {
             let diagnosis = Diagnosis::of(&found(Some(check)), None);
             assert_eq!(diagnosis.verdict, check.as_str());
             let text = diagnosis.to_string();

@@ -207,9 +207,8 @@ pub enum Signal {
     /// The node is about to change cluster. Let the application stop and clear its state, then call
     /// [`Engine::prepared`](crate::Engine::prepared).
     Prepare(Change),
-    /// The change announced by [`Signal::Prepare`] has ended, and the application may continue. The
-    /// flag tells whether the change took effect; the engine currently always reports `true`.
-    Resume(Change, bool),
+    /// The change announced by [`Signal::Prepare`] has ended, and the application may continue.
+    Resume(Change),
     /// The node has entered a cluster, and must do this with its keys before it exchanges any. It comes
     /// before the members of that cluster.
     Entered(Keys),
@@ -282,7 +281,7 @@ pub enum JoinError {
     /// Another join or a leave is in progress.
     #[error("another join or leave is in progress: wait for it to finish")]
     Busy,
-    /// The target refused the request. With [`Refusal::SmallerCluster`], the target has declined to be
+    /// The target refused the request. With [`Refusal::WrongDirection`], the target has declined to be
     /// added, and has to join this node instead.
     #[error("{}", describe_refusal(.by, .refusal))]
     Refused {
@@ -306,7 +305,7 @@ pub enum JoinError {
 }
 
 fn describe_refusal(by: &NodeName, refusal: &Refusal) -> String {
-    if *refusal == Refusal::SmallerCluster {
+    if *refusal == Refusal::WrongDirection {
         format!(
             "nothing has changed: this join would put the cluster's keys at risk, because {by} has \
              keys or leaders of its own, or has left a cluster. That node has to join this one instead"
@@ -336,9 +335,9 @@ pub enum ForceLeaveError {
     /// No member has that name.
     #[error("not in the cluster")]
     NotInCluster,
-    /// This node [has no quorum](crate::Engine::is_outvoted). Nothing has changed.
+    /// This node [has no quorum](crate::Engine::lacks_quorum_to_remove). Nothing has changed.
     #[error("this node has no quorum")]
-    Outvoted,
+    NoQuorum,
 }
 
 /// The tags exceed [`TAGS_BYTES_MAX`](crate::member::TAGS_BYTES_MAX).

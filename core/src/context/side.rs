@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::context::Context;
-use crate::members::local::Footing;
+use crate::members::local::QuorumBasis;
 use crate::model::config::QuorumRule;
 use crate::model::identity::{Identity, Rank, Side};
 use crate::model::name::NodeId;
@@ -12,7 +12,7 @@ use crate::wire::message::{Claim, ClusterId};
 /// What the node says about its side.
 pub(crate) fn own(cx: &Context<'_>) -> Side {
     let local = cx.local;
-    if let Some(side) = local.borrowed_side() {
+    if let Some(side) = local.provisional_side() {
         return side;
     }
     let singleton = if local.has_discovery() {
@@ -20,16 +20,16 @@ pub(crate) fn own(cx: &Context<'_>) -> Side {
     } else {
         Rank::Standalone
     };
-    let (rank, founded) = match local.footing() {
-        Footing::New => (Rank::New, None),
-        Footing::Voted(identity) => (rank_of_member(cx, Some(identity)), Some(identity.0)),
-        Footing::Counting if local.is_admitted() => (rank_of_member(cx, None), None),
-        Footing::Counting | Footing::Awaiting => (singleton, None),
+    let (rank, founded) = match local.quorum_basis() {
+        QuorumBasis::New => (Rank::New, None),
+        QuorumBasis::Voted(identity) => (rank_of_member(cx, Some(identity)), Some(identity.0)),
+        QuorumBasis::MemberList if local.is_admitted() => (rank_of_member(cx, None), None),
+        QuorumBasis::MemberList | QuorumBasis::AwaitingVoters => (singleton, None),
         // A node that has left returns when its discovery is enabled, whatever it has done since.
-        Footing::Alone(since) if local.has_lease() && !local.has_left_before() => {
+        QuorumBasis::Alone(since) if local.has_lease() && !local.has_left_before() => {
             (Rank::Bound, Some(since))
         }
-        Footing::Alone(since) => (singleton, Some(since)),
+        QuorumBasis::Alone(since) => (singleton, Some(since)),
     };
     Side {
         rank,
@@ -43,7 +43,7 @@ pub(crate) fn own(cx: &Context<'_>) -> Side {
 pub(crate) fn claim(cx: &Context<'_>) -> Claim {
     if !cx.local.is_forming() {
         Claim::Members(cx.size_on_wire())
-    } else if cx.local.is_admitted() && cx.local.has_moved() {
+    } else if cx.local.is_admitted() && cx.local.has_unique_cluster_id() {
         Claim::Entered
     } else {
         Claim::New

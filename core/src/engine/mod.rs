@@ -48,7 +48,7 @@ use crate::gossip::dissemination::Dissemination;
 use crate::joining::formation::Formation;
 pub use crate::joining::formation::{DiscoveryStep, SeedFault};
 pub use crate::joining::lifecycle::Departure;
-use crate::joining::lifecycle::Lifecycle;
+use crate::joining::lifecycle::MembershipLifecycle;
 use crate::joining::meeting::Meetings;
 pub use crate::members::KnownPeer;
 use crate::members::local::LocalNode;
@@ -105,7 +105,7 @@ pub struct Engine {
     detector: Detector,
     dissemination: Dissemination,
     anti_entropy: AntiEntropy,
-    lifecycle: Lifecycle,
+    lifecycle: MembershipLifecycle,
     formation: Formation,
     meetings: Meetings,
     reconnect: Reconnect,
@@ -156,7 +156,7 @@ impl Engine {
             detector: Detector::new(&mut shared.at(now)),
             dissemination: Dissemination::new(&shared.at(now)),
             anti_entropy: AntiEntropy::default(),
-            lifecycle: Lifecycle::default(),
+            lifecycle: MembershipLifecycle::default(),
             formation: Formation::new(now, &membership),
             meetings: Meetings::default(),
             reconnect: Reconnect::new(now),

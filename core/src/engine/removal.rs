@@ -22,7 +22,7 @@ impl Engine {
     /// [`Engine::removal`] gives the final one within [`crate::Config::suspicion_max`], or 20 s if that is less.
     ///
     /// # Errors
-    /// If `name` is this node or is unknown, or this node [has no quorum](Engine::is_outvoted).
+    /// If `name` is this node or is unknown, or this node [has no quorum](Engine::lacks_quorum_to_remove).
     pub fn remove(&mut self, now: Instant, name: &NodeName) -> Result<Removal, ForceLeaveError> {
         self.remove_known(now, name, None)
     }
@@ -38,9 +38,9 @@ impl Engine {
         name: &NodeName,
         reaped: Option<Admission>,
     ) -> Result<Removal, ForceLeaveError> {
-        if self.is_outvoted() {
+        if self.lacks_quorum_to_remove() {
             self.removable(name.id(), reaped)?;
-            return Err(ForceLeaveError::Outvoted);
+            return Err(ForceLeaveError::NoQuorum);
         }
         self.remove_without_quorum(now, name, reaped)
     }

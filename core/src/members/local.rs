@@ -19,13 +19,13 @@ use crate::wire::message::{ClusterId, Messages, Packet, Rumor};
 
 /// What the local node counts quorum against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Footing {
+pub(crate) enum QuorumBasis {
     /// It is new, and has heard of no voter set.
     New,
     /// It knows that its cluster has a voter set, and waits for that.
-    Awaiting,
+    AwaitingVoters,
     /// Its member list, because it does not vote.
-    Counting,
+    MemberList,
     /// The set of a node that became a cluster of one at this time, without a vote.
     Alone(Instance),
     Voted(Identity),
@@ -43,7 +43,7 @@ pub(crate) struct LocalNode {
     /// The last one, even if it has ended.
     withdrawal: Option<Withdrawal>,
     leaving: bool,
-    footing: Footing,
+    quorum_basis: QuorumBasis,
     /// Whether it has taken part in an election.
     has_lease: bool,
     /// Whether this process has joined its cluster, or admitted a node to it, by a command.
@@ -53,9 +53,9 @@ pub(crate) struct LocalNode {
     /// See `VotingState::new_until`.
     new_until: Instant,
     /// The same for a node that its peers have taken into a cluster, which has not admitted it itself.
-    carried_until: Instant,
+    adoption_grace_until: Instant,
     /// The side that the node has entered, while its voter set is on its way, and until when at most.
-    borrowed: Option<(Side, Instant)>,
+    provisional_side: Option<(Side, Instant)>,
     /// Whether an earlier process got its admission.
     has_stored_admission: bool,
     /// Whether the cluster ID is the one that new nodes derive from the cluster name.
@@ -76,13 +76,13 @@ impl LocalNode {
             withdrawn: membership.withdrawn,
             withdrawal: membership.withdrawal.clone(),
             leaving: false,
-            footing: Footing::Counting,
+            quorum_basis: QuorumBasis::MemberList,
             has_lease: false,
             has_joined_by_command: false,
             discovery_interval: Duration::ZERO,
             new_until: Instant::ORIGIN,
-            carried_until: Instant::ORIGIN,
-            borrowed: None,
+            adoption_grace_until: Instant::ORIGIN,
+            provisional_side: None,
         }
     }
 
@@ -134,8 +134,8 @@ impl LocalNode {
         self.life().admission > Admission(1)
     }
 
-    pub(crate) fn footing(&self) -> Footing {
-        self.footing
+    pub(crate) fn quorum_basis(&self) -> QuorumBasis {
+        self.quorum_basis
     }
 
     pub(crate) fn has_lease(&self) -> bool {
@@ -160,8 +160,8 @@ impl LocalNode {
     }
 
     pub(crate) fn identity(&self) -> Option<Identity> {
-        match self.footing {
-            Footing::Voted(identity) => Some(identity),
+        match self.quorum_basis {
+            QuorumBasis::Voted(identity) => Some(identity),
             _ => None,
         }
     }
@@ -169,17 +169,17 @@ impl LocalNode {
     /// The identity that the node's packets state.
     #[inline]
     pub(crate) fn identity_tag(&self) -> Option<IdentityTag> {
-        let borrowed = || self.borrowed_side()?.identity;
-        self.identity().map(Identity::tag).or_else(borrowed)
+        let provisional = || self.provisional_side()?.identity;
+        self.identity().map(Identity::tag).or_else(provisional)
     }
 
-    pub(crate) fn borrowed_side(&self) -> Option<Side> {
-        self.borrowed.map(|(side, _)| side)
+    pub(crate) fn provisional_side(&self) -> Option<Side> {
+        self.provisional_side.map(|(side, _)| side)
     }
 
     /// Whether any node with the local cluster ID belongs here, although one of the two has no identity.
     pub(crate) fn trusts_cluster_id(&self) -> bool {
-        self.has_moved() || self.footing == Footing::Counting
+        self.has_unique_cluster_id() || self.quorum_basis == QuorumBasis::MemberList
     }
 
     #[inline]
@@ -194,18 +194,18 @@ impl LocalNode {
 
     /// Whether the node is new, and has neither found nor formed a cluster.
     pub(crate) fn is_forming(&self) -> bool {
-        self.footing == Footing::New
+        self.quorum_basis == QuorumBasis::New
     }
 
     /// Whether the cluster's id differs from the one that new nodes derive from the cluster name.
-    pub(crate) fn has_moved(&self) -> bool {
+    pub(crate) fn has_unique_cluster_id(&self) -> bool {
         !self.has_derived_id
     }
 
     /// Whether the node has been a member of the cluster, and so can have been removed from it. Having
     /// just discovered other new nodes is not enough.
     pub(crate) fn was_member(&self, now: Instant) -> bool {
-        self.admitted && (now >= self.new_until.max(self.carried_until) || !self.discovery)
+        self.admitted && (now >= self.new_until.max(self.adoption_grace_until) || !self.discovery)
     }
 
     /// Whether this node was admitted after `other` had started. A member that knew nothing of `other` may
@@ -220,34 +220,34 @@ impl LocalNode {
     }
 
     /// Returns whether the identity has changed.
-    pub(crate) fn set_footing(
+    pub(crate) fn set_quorum_basis(
         &mut self,
-        footing: Footing,
+        quorum_basis: QuorumBasis,
         has_lease: bool,
         new_until: Instant,
     ) -> bool {
         let before = self.identity();
-        (self.footing, self.has_lease, self.new_until) = (footing, has_lease, new_until);
+        (self.quorum_basis, self.has_lease, self.new_until) = (quorum_basis, has_lease, new_until);
         if self.identity().is_some() {
-            self.borrowed = None;
+            self.provisional_side = None;
         }
         self.identity() != before
     }
 
-    pub(crate) fn set_carried(&mut self, until: Instant) {
-        self.carried_until = until;
+    pub(crate) fn set_adoption_grace(&mut self, until: Instant) {
+        self.adoption_grace_until = until;
     }
 
     /// Speaks for a side until the node has a voted set. It never gives up an identity that way.
-    pub(crate) fn borrow_side(&mut self, side: Side, until: Instant) {
-        let is_news = side.identity.is_some() || self.footing != Footing::Counting;
+    pub(crate) fn set_provisional_side(&mut self, side: Side, until: Instant) {
+        let is_news = side.identity.is_some() || self.quorum_basis != QuorumBasis::MemberList;
         if self.identity_tag().is_none() && is_news {
-            self.borrowed = Some((side, until));
+            self.provisional_side = Some((side, until));
         }
     }
 
     pub(crate) fn sweep(&mut self, now: Instant) {
-        self.borrowed.take_if(|(_, until)| *until <= now);
+        self.provisional_side.take_if(|(_, until)| *until <= now);
     }
 
     /// Whether `target` is the local node's name or address.
@@ -343,10 +343,10 @@ impl LocalNode {
         self.has_stored_admission = false;
         self.has_joined_by_command = false;
         self.has_derived_id = cluster == ClusterId::from_name(&self.cluster_name);
-        (self.borrowed, self.carried_until) = (None, Instant::ORIGIN);
+        (self.provisional_side, self.adoption_grace_until) = (None, Instant::ORIGIN);
         // Voting sets it again at once, but the packets that it sends meanwhile must not state the old one.
-        if self.footing != Footing::Counting {
-            self.footing = Footing::Awaiting;
+        if self.quorum_basis != QuorumBasis::MemberList {
+            self.quorum_basis = QuorumBasis::AwaitingVoters;
         }
         self.set_profile(self.profile_at(Life {
             admission,

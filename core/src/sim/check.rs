@@ -144,10 +144,10 @@ impl Checks {
         }
         match signal {
             // A node that learns of its removal during a join goes on with that join.
-            Signal::Resume(Change::Removed, true) if self.joining.contains(&node) => {
+            Signal::Resume(Change::Removed) if self.joining.contains(&node) => {
                 self.asked.insert(node);
             }
-            Signal::Resume(Change::Leave | Change::Removed, true) => {
+            Signal::Resume(Change::Leave | Change::Removed) => {
                 self.gone.insert(node);
                 self.asked.remove(&node);
             }

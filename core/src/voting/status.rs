@@ -171,9 +171,9 @@ impl QuorumStatus {
         UnsafeStop::NoMargin(self.names(all.without(self.working)))
     }
 
-    /// Computes the margin of a side that has quorum. `has_heir`: the node is alone, or another member
+    /// Computes the margin of a side that has quorum. `has_successor`: the node is alone, or another member
     /// could take over its seat. `gone`: the voters that have stopped or were reaped.
-    pub(super) fn assess(&mut self, config: &Config, me: NodeId, has_heir: bool, gone: Seats) {
+    pub(super) fn assess(&mut self, config: &Config, me: NodeId, has_successor: bool, gone: Seats) {
         let Some(set) = &self.set else {
             return;
         };
@@ -181,7 +181,7 @@ impl QuorumStatus {
         self.margin = Some(set.margin(self.working, config).unwrap_or(0));
         // If all other voters work, the node can be voted out, even if they are not a quorum of the current set.
         let can_vote = self.working == set.all().without(gone) && set.serves(self.working, config);
-        self.is_spare = set.serves(others, config) || (can_vote && has_heir);
+        self.is_spare = set.serves(others, config) || (can_vote && has_successor);
     }
 
     fn names(&self, seats: Seats) -> Vec<NodeName> {

@@ -28,7 +28,7 @@ const CALLS_MAX: usize = 16;
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Call {
     Prepare(Change),
-    Resume(Change, bool),
+    Resume(Change),
     Down(bool),
 }
 
@@ -130,9 +130,9 @@ fn bind(callbacks: &Callbacks, call: Call) -> Option<BoxFuture> {
             let prepare = callbacks.prepare.clone()?;
             Box::pin(async move { prepare(change).await })
         }
-        Call::Resume(change, done) => {
+        Call::Resume(change) => {
             let resume = callbacks.resume.clone()?;
-            Box::pin(async move { resume(change, done).await })
+            Box::pin(async move { resume(change, true).await })
         }
         Call::Down(is_down) => {
             let down = callbacks.down.clone()?;
@@ -170,7 +170,7 @@ mod tests {
             let _ = ended.await;
         };
         call(Call::Prepare(Change::Join)).await;
-        call(Call::Resume(Change::Join, true)).await;
+        call(Call::Resume(Change::Join)).await;
         assert!(lock.try_lock().is_err(), "no other callback was due");
         call(Call::Down(true)).await;
         assert_eq!(was_free.try_recv(), Ok(true));

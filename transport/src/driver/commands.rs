@@ -150,7 +150,7 @@ impl Driver {
         without_quorum: bool,
     ) {
         // Each removal changes the count, so the command is judged before the first.
-        let remove = if without_quorum || !self.engine.is_outvoted() {
+        let remove = if without_quorum || !self.engine.lacks_quorum_to_remove() {
             convoke_core::Engine::remove_without_quorum
         } else {
             convoke_core::Engine::remove_known

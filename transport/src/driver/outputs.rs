@@ -177,7 +177,7 @@ impl Driver {
         let node = self.shared.name();
         match signal {
             Signal::Prepare(change) => self.caller.call(Call::Prepare(change)),
-            Signal::Resume(change, done) => self.caller.call(Call::Resume(change, done)),
+            Signal::Resume(change) => self.caller.call(Call::Resume(change)),
             Signal::Down(down) => self.caller.call(Call::Down(down)),
             Signal::Entered(keys) => {
                 self.publisher.on_entered(keys);

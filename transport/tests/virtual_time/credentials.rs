@@ -10,7 +10,7 @@ use convoke::identity::{GOSSIP_ALPN, RPC_ALPN, server_name};
 use convoke::secret::Keyring;
 use convoke::security::{PkiFiles, RotationError, Secrets, Security, Stage};
 use convoke::testing::Cluster;
-use convoke::{CallError, Identity, MemberState, Node, Options, Payload, RemoveError, Secret};
+use convoke::{CallError, MemberState, Node, Options, Payload, RemoveError, Secret, TlsIdentity};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -60,7 +60,7 @@ async fn a_retired_secret_loses_its_connections_and_cannot_resume_them() {
     let security = with_secrets(Secrets::Fixed(both));
     let (cluster, nodes) = fleet(1, |options| options.security = security.clone()).await;
     let node = &nodes[0];
-    let peer = Identity::new(&name("b@127.0.0.1"), &old).unwrap();
+    let peer = TlsIdentity::new(&name("b@127.0.0.1"), &old).unwrap();
     let endpoint = client(&cluster[0]);
     let ports = [
         (GOSSIP_ALPN, node.gossip_address()),
@@ -104,7 +104,7 @@ async fn a_retired_secret_also_loses_its_connections_to_the_services() {
     })
     .await;
     // The name is a running member's, so only the certificate can end this connection.
-    let peer = Identity::new(nodes[1].name(), &old).unwrap();
+    let peer = TlsIdentity::new(nodes[1].name(), &old).unwrap();
     let config = peer.client_config(b"convoke-services/1");
     let endpoint = client(&cluster[0]);
     let server = server_name(nodes[0].name().id());

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use convoke::identity::server_name;
-use convoke::{Identity, Node};
+use convoke::{Node, TlsIdentity};
 use quinn::{Connection, ConnectionError, Endpoint};
 
 use crate::common::*;
@@ -12,7 +12,7 @@ const PROTOCOL: &[u8] = b"convoke-hello/1";
 /// Far more than are served at a time.
 const CLIENTS: usize = 100;
 
-async fn ask(endpoint: &Endpoint, identity: &Identity, node: &Node) -> Connection {
+async fn ask(endpoint: &Endpoint, identity: &TlsIdentity, node: &Node) -> Connection {
     let config = identity.client_config(PROTOCOL);
     let name = server_name(node.name().id());
     let connecting = endpoint.connect_with(config, node.gossip_address(), &name);

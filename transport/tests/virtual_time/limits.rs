@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use convoke::identity::{GOSSIP_ALPN, RPC_ALPN};
 use convoke::testing::Host;
-use convoke::{Identity, Node, Secret};
+use convoke::{Node, Secret, TlsIdentity};
 use convoke_core::message::{Message, Ping};
 use convoke_core::{Packet, codec};
 use quinn::Connection;
@@ -41,7 +41,7 @@ async fn handshakes_without_credentials_cause_no_suspicion_and_a_member_still_jo
     // Handshakes take no virtual CPU time, so only the round trip bounds their rate.
     cluster.faults().set_delay(ms(20));
 
-    let stranger = Identity::new(&name("x@127.0.0.1"), &Secret::generate()).unwrap();
+    let stranger = TlsIdentity::new(&name("x@127.0.0.1"), &Secret::generate()).unwrap();
     let (attempts, mut flood) = (Arc::new(AtomicU64::new(0)), JoinSet::new());
     for (alpn, to) in ports(&nodes[0]) {
         // The flood shares its source address with the node that will join.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use convoke::identity::{GOSSIP_ALPN, server_name};
 use convoke::testing::Host;
-use convoke::{Identity, Node, Peer, Secret};
+use convoke::{Node, Peer, Secret, TlsIdentity};
 use quinn::{ConnectionError, EndpointConfig};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
@@ -15,7 +15,7 @@ use rustls::{DigitallySignedStruct, SignatureScheme};
 use crate::common::*;
 
 /// Connects to the host's node with this identity and protocol, and returns why the connection ended.
-async fn end_of(identity: &Identity, alpn: &[u8], host: &Host) -> ConnectionError {
+async fn end_of(identity: &TlsIdentity, alpn: &[u8], host: &Host) -> ConnectionError {
     end_with(identity.client_config(alpn), host).await
 }
 
@@ -75,7 +75,7 @@ async fn a_client_that_trusts_the_node_but_is_not_trusted_gets_no_further() {
     let cluster = hosts(2);
     let here = cluster[0].start().await.unwrap();
     // The client skips verifying the node, and presents a certificate from another secret.
-    let intruder = Identity::new(here.name(), &Secret::generate()).unwrap();
+    let intruder = TlsIdentity::new(here.name(), &Secret::generate()).unwrap();
     let error = end_without_verifying(&intruder, &cluster[0]).await;
     let ConnectionError::ConnectionClosed(close) = &error else {
         panic!("{error:?}")
@@ -90,7 +90,7 @@ async fn a_client_that_trusts_the_node_but_is_not_trusted_gets_no_further() {
 }
 
 /// Like [`end_of`], but the client accepts any server certificate.
-async fn end_without_verifying(identity: &Identity, host: &Host) -> ConnectionError {
+async fn end_without_verifying(identity: &TlsIdentity, host: &Host) -> ConnectionError {
     let provider = Arc::new(convoke_discovery::crypto::provider());
     let mut tls = rustls::ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&rustls::version::TLS13])

@@ -143,7 +143,7 @@ pub(crate) struct Formation {
     /// Whether the node started new, with a bootstrap condition that it meets by itself.
     may_start_alone: bool,
     /// The member that admitted the node to its current cluster.
-    sponsor: Option<Contact>,
+    admitter: Option<Contact>,
     /// Whether that cluster had further members at the time.
     had_other_members: bool,
     requests: Requests,
@@ -167,7 +167,7 @@ impl Formation {
             was_alone: false,
             has_resumed: false,
             may_start_alone: false,
-            sponsor: None,
+            admitter: None,
             had_other_members: false,
             requests: Requests::default(),
             restarts: Restarts::default(),
@@ -201,7 +201,7 @@ impl Formation {
     pub(crate) fn reset(&mut self, now: Instant) {
         (self.stage, self.may_start_alone) = (Stage::Asking, false);
         (self.restarts, self.certainty) = Default::default();
-        (self.sponsor, self.had_other_members) = (None, false);
+        (self.admitter, self.had_other_members) = (None, false);
         self.requests.reset(now);
     }
 
@@ -245,9 +245,9 @@ impl Formation {
         }
     }
 
-    /// The node has moved to the cluster of `sponsor`, which had `size` members.
-    pub(crate) fn on_moved(&mut self, sponsor: Contact, size: u32) {
-        self.sponsor = Some(sponsor);
+    /// The node has moved to the cluster of `admitter`, which had `size` members.
+    pub(crate) fn on_moved(&mut self, admitter: Contact, size: u32) {
+        self.admitter = Some(admitter);
         self.had_other_members = size > 1;
     }
 
@@ -304,7 +304,7 @@ impl Formation {
         let needs_evidence = bootstrap.needs_evidence(cx.config);
         NewNode {
             was_alone: self.was_alone && voting.is_bootstrapping(),
-            has_gained_discovery: local.has_discovery() && local.has_moved(),
+            has_gained_discovery: local.has_discovery() && local.has_unique_cluster_id(),
             is_withdrawn: local.is_withdrawn(),
             has_discovery: local.has_discovery(),
             awaits_discovery: cx.now < self.discovery_due,

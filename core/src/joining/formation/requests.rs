@@ -57,7 +57,7 @@ pub(crate) enum Cause {
     /// It is the best of the singletons that discovery named.
     Chosen,
     /// The seed left the cluster before the node got a voter set.
-    Stranded,
+    NoVoterSet,
 }
 
 /// A pending request.
@@ -133,14 +133,14 @@ impl Formation {
 
     /// For a member without a voter set: asks the node that admitted it again, if that has gone. It has
     /// probably moved to another cluster. Returns false if the node is alone and has nobody to ask.
-    pub(crate) fn follow_sponsor(&mut self, cx: &mut Context<'_>) -> bool {
+    pub(crate) fn ask_admitter(&mut self, cx: &mut Context<'_>) -> bool {
         let is_alone = cx.roster.present() <= 1;
         if std::mem::take(&mut self.requests.is_abandoned) {
-            self.sponsor = None;
+            self.admitter = None;
             return cx.roster.cluster_size() > 1;
         }
-        let gone = match &self.sponsor {
-            Some(sponsor) => Some(sponsor.clone()),
+        let gone = match &self.admitter {
+            Some(admitter) => Some(admitter.clone()),
             // The node has restarted since.
             None if is_alone => {
                 let stored = cx.roster.known_peers(cx.me);
@@ -152,20 +152,20 @@ impl Formation {
             None => None,
         };
         if let Some(gone) = gone.filter(|it| !is_asking(&self.requests.proposals, it.address)) {
-            (self.requests).ask(cx, Target::Node(gone), Cause::Stranded, Claim::New);
+            (self.requests).ask(cx, Target::Node(gone), Cause::NoVoterSet, Claim::New);
         }
         true
     }
 
-    /// The sponsor of a stranded node has no cluster to offer.
+    /// The admitter of a stranded node has no cluster to offer.
     pub(crate) fn on_abandoned(&mut self) {
         self.requests.is_abandoned = true;
     }
 
-    /// Whether a stranded node stays, although its sponsor admits it to a cluster of `size`. A sponsor that
+    /// Whether a stranded node stays, although its admitter admits it to a cluster of `size`. A admitter that
     /// is alone has not moved, but lost its data. The members that were here first either have the voter
-    /// set, or follow the sponsor first.
-    pub(crate) fn outstays_sponsor(&self, cx: &Context<'_>, size: u32) -> bool {
+    /// set, or follow the admitter first.
+    pub(crate) fn waits_for_admitter(&self, cx: &Context<'_>, size: u32) -> bool {
         size <= 1 && self.had_other_members && cx.roster.cluster_size() > 1
     }
 
@@ -178,11 +178,11 @@ impl Formation {
         match refused.refusal {
             Refusal::NameInUse { address } => requests.faults.on_same_name(now, address),
             // New nodes yield to each other all the time.
-            Refusal::SmallerCluster | Refusal::Removed { .. } if !cx.local.is_forming() => {
+            Refusal::WrongDirection | Refusal::Removed { .. } if !cx.local.is_forming() => {
                 self.on_apart(cx, from, asked);
             }
             Refusal::Withdrawn | Refusal::ClusterName { .. } => {
-                requests.is_abandoned |= asked.cause == Cause::Stranded;
+                requests.is_abandoned |= asked.cause == Cause::NoVoterSet;
             }
             _ => {}
         }
@@ -322,7 +322,7 @@ impl Cause {
         match self {
             Self::Listed | Self::Chosen => cx.local.has_discovery(),
             Self::Yielded => cx.local.has_discovery() || !is_placed,
-            Self::Stranded => true,
+            Self::NoVoterSet => true,
         }
     }
 }

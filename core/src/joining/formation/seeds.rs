@@ -243,7 +243,7 @@ impl Seeds {
     pub(super) fn on_refused(&mut self, now: Instant, address: SocketAddr, refusal: &Refusal) {
         match refusal {
             Refusal::ClusterName { .. } | Refusal::Withdrawn => self.remove(address),
-            Refusal::Busy | Refusal::SmallerCluster => self.reopen(address),
+            Refusal::Busy | Refusal::WrongDirection => self.reopen(address),
             _ => self.set(address, State::Refused(now)),
         }
     }

@@ -105,11 +105,11 @@ impl Applicant {
                 _ => self.ended(cx).filter(|_| request.admitted),
             };
             let refusal = removed.map(|admission| Refusal::Removed { admission });
-            return refusal.or(local.yields.then_some(Refusal::SmallerCluster));
+            return refusal.or(local.yields.then_some(Refusal::WrongDirection));
         }
         match request.intent {
             Intent::Discovered if cx.local.is_withdrawn() => Some(Refusal::Withdrawn),
-            _ => local.yields.then_some(Refusal::SmallerCluster),
+            _ => local.yields.then_some(Refusal::WrongDirection),
         }
     }
 

@@ -187,7 +187,7 @@ impl CatchUp {
     /// Lets the application continue, if it was asked to prepare for a change of cluster.
     pub(super) fn resume(&self, cx: &mut Context<'_>) {
         if self.changed_cluster {
-            cx.signal(Signal::Resume(Change::Join, true));
+            cx.signal(Signal::Resume(Change::Join));
         }
     }
 

@@ -192,7 +192,7 @@ impl Joining {
         refusal: &Refusal,
     ) -> Result<(), JoinError> {
         match refusal {
-            Refusal::SmallerCluster => self.awaited = Some(from.id()),
+            Refusal::WrongDirection => self.awaited = Some(from.id()),
             Refusal::Busy => {
                 self.busy = Some(from.name.clone());
                 if let Some(preparation_deadline) = self.preparation_deadline {
@@ -259,7 +259,7 @@ impl Joining {
         refusal: &Refusal,
     ) -> bool {
         match (self.reversal, refusal) {
-            (Reversal::Invited, Refusal::SmallerCluster) => {
+            (Reversal::Invited, Refusal::WrongDirection) => {
                 self.reversal = Reversal::Accepted;
                 self.preparation_deadline
                     .get_or_insert(cx.now + PREPARATION_MAX);

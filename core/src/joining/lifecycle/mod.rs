@@ -44,7 +44,7 @@ use leave::Leaving;
 use name_check::NameChecks;
 
 #[derive(Debug, Default)]
-pub(crate) struct Lifecycle {
+pub(crate) struct MembershipLifecycle {
     phase: Phase,
     name_checks: NameChecks,
     crossings: Crossings,
@@ -71,7 +71,7 @@ pub(crate) enum Prepared {
     Leave,
 }
 
-impl Lifecycle {
+impl MembershipLifecycle {
     /// Extends a join's deadline by a local pause.
     pub(crate) fn on_stall(&mut self, cx: &mut Context<'_>, stall: Duration) {
         match &mut self.phase {

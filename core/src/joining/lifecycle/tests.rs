@@ -10,8 +10,8 @@ use crate::model::time::Instant;
 use crate::wire::message::ClusterId;
 use crate::wire::message::{Intent, JoinGranted, JoinRequest, Message, SeqNo};
 
-fn idle() -> Lifecycle {
-    Lifecycle::default()
+fn idle() -> MembershipLifecycle {
+    MembershipLifecycle::default()
 }
 
 fn formation() -> Formation {
@@ -20,7 +20,7 @@ fn formation() -> Formation {
 }
 
 /// A lone node that has asked node 1 to admit it, and the request's sequence number.
-fn joining() -> (Fixture, Lifecycle, SeqNo) {
+fn joining() -> (Fixture, MembershipLifecycle, SeqNo) {
     let (mut node, mut lifecycle) = (Fixture::new(1), idle());
     let deadline = node.cx().now + node.cx().config.join_timeout;
     lifecycle

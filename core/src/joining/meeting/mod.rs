@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 use crate::context::output::{Keys, Target};
 use crate::context::{Context, side};
 use crate::joining::formation::{Cause, Formation, Proposal, is_joinable};
-use crate::members::local::Footing;
+use crate::members::local::QuorumBasis;
 use crate::model::identity::{Rank, Side};
 use crate::model::member::Instance;
 use crate::model::name::NodeId;
@@ -92,7 +92,7 @@ impl Meetings {
             formation.on_own_seed(asked, is_idle || is_member);
             return Step::Merge(Keys::Kept);
         }
-        if asked.cause == Cause::Stranded && cx.roster.present() <= 1 && is_stranded(grant) {
+        if asked.cause == Cause::NoVoterSet && cx.roster.present() <= 1 && lacks_voter_set(grant) {
             // Nodes that have joined each other in a ring would end in one cluster that none may form.
             formation.on_abandoned();
             return Step::Stay;
@@ -122,7 +122,7 @@ impl Meetings {
 }
 
 /// Whether the seed is alone, and waits for the voter set of a cluster that it has joined.
-fn is_stranded(grant: &Grant) -> bool {
+fn lacks_voter_set(grant: &Grant) -> bool {
     let Side { rank, founded, .. } = grant.message.side;
     grant.message.size <= 1 && !grant.message.quorum && rank > Rank::New && founded.is_none()
 }
@@ -151,8 +151,8 @@ fn follows(
         offer.quorum && (asked.cause != Cause::Yielded || has_missed(cx, formation, offer));
     let is_held = (side::has_keys(cx) && !may_take_keys) || (has_quorum && offer.is_dead_end);
     match asked.cause {
-        Cause::Stranded => {
-            cx.local.identity().is_none() && !formation.outstays_sponsor(cx, grant.message.size)
+        Cause::NoVoterSet => {
+            cx.local.identity().is_none() && !formation.waits_for_admitter(cx, grant.message.size)
         }
         _ if own.rank == Rank::New => may_move,
         _ if !may_move || is_held => false,
@@ -178,7 +178,7 @@ fn is_higher(cx: &Context<'_>, own: Side, grant: &Grant) -> bool {
 /// target: a member that moved to a single host would leave its keys and its seeds behind.
 pub(crate) fn obey(cx: &Context<'_>, grant: &Grant, has_quorum: bool) -> Step {
     let local = cx.local;
-    let is_among_new_nodes = local.footing() == Footing::New && local.is_admitted();
+    let is_among_new_nodes = local.quorum_basis() == QuorumBasis::New && local.is_admitted();
     let is_local = side::is_local(cx, grant.message.cluster, grant.message.side)
         .unwrap_or(is_among_new_nodes || cx.roster.is_present(grant.seed.id()));
     let is_rooted = local.identity().is_some()

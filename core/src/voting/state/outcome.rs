@@ -111,10 +111,11 @@ impl VotingState {
             ..QuorumStatus::default()
         };
         if self.outcome.confirmed {
-            let is_heir = |id| id != me && roster.is_healthy(id) && !self.disks.fails(id);
+            let is_successor = |id| id != me && roster.is_healthy(id) && !self.disks.fails(id);
             let may_sit = seats::may_sit(roster, self.record.set().map(|set| &**set));
             let mut members = self.voter_ids().chain(roster.present_ids());
-            let has_heir = roster.present() <= 1 || members.any(|id| is_heir(id) && may_sit(id));
+            let has_successor =
+                roster.present() <= 1 || members.any(|id| is_successor(id) && may_sit(id));
             let has_stopped = |id| {
                 roster
                     .member(id)
@@ -122,7 +123,7 @@ impl VotingState {
             };
             let is_gone = |voter: &Voter| has_stopped(voter.id()) || roster.is_reaped(voter.id());
             let gone = self.record.set().map_or_default(|set| set.seats(is_gone));
-            status.assess(config, me, has_heir, gone);
+            status.assess(config, me, has_successor, gone);
         }
         status.awaited = match self.record.basis() {
             _ if self.outcome.majority => None,

@@ -292,7 +292,7 @@ fn refusals() -> Samples<Refusal> {
         ("refused.name_in_use", Refusal::NameInUse { address }),
         ("refused.cluster", Refusal::ClusterName { theirs, ours }),
         ("refused.removed", Refusal::Removed { admission }),
-        ("refused.smaller_cluster", Refusal::SmallerCluster),
+        ("refused.smaller_cluster", Refusal::WrongDirection),
         ("refused.busy", Refusal::Busy),
         ("refused.full", Refusal::Full { members_max }),
         ("refused.withdrawn", Refusal::Withdrawn),

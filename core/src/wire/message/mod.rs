@@ -381,7 +381,7 @@ pub enum Refusal {
     /// means that the target has declined to be added: nothing has changed, and the join has to be run on
     /// the target.
     #[error("the target does not admit this node, and may join its cluster instead")]
-    SmallerCluster,
+    WrongDirection,
     /// The target is leaving its cluster or joining another.
     #[error("the target is joining or leaving a cluster: try again")]
     Busy,
@@ -513,11 +513,11 @@ impl fmt::Debug for ClusterTag {
 
 impl Refusal {
     /// Whether the refusal is expected while clusters form and merge, and needs no action from an
-    /// operator. That does not apply to the result of an explicit join: see [`Self::SmallerCluster`].
+    /// operator. That does not apply to the result of an explicit join: see [`Self::WrongDirection`].
     pub fn is_ordinary(&self) -> bool {
         matches!(
             self,
-            Self::SmallerCluster | Self::Busy | Self::Withdrawn | Self::Down
+            Self::WrongDirection | Self::Busy | Self::Withdrawn | Self::Down
         )
     }
 }

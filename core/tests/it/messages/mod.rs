@@ -144,7 +144,7 @@ fn refusal() -> impl Strategy<Value = Refusal> {
         any::<u32>().prop_map(|a| Refusal::Removed {
             admission: Admission(a)
         }),
-        Just(Refusal::SmallerCluster),
+        Just(Refusal::WrongDirection),
         Just(Refusal::Busy),
         any::<u32>().prop_map(|members_max| Refusal::Full { members_max }),
     ]

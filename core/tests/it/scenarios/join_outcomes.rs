@@ -87,7 +87,7 @@ fn a_member_adds_a_single_host_unless_that_has_keys() {
         }
         let refused = JoinError::Refused {
             by: fleet.world.nodes[host].name.clone(),
-            refusal: Refusal::SmallerCluster,
+            refusal: Refusal::WrongDirection,
         };
         let result = if has_keys {
             Err(refused)

@@ -74,7 +74,7 @@ fn a_program_is_asked_to_prepare_before_a_join_and_told_to_resume_after_it() {
             .position(|(_, s)| *s == signal)
     };
     let prepared = told(Signal::Prepare(Change::Join)).expect("prepare is signalled");
-    let resumed = told(Signal::Resume(Change::Join, true)).expect("resume is signalled");
+    let resumed = told(Signal::Resume(Change::Join)).expect("resume is signalled");
     let ended = told(Signal::JoinEnded(Ok(Keys::Replaced))).expect("the end is signalled");
     assert!(prepared < resumed && prepared < ended);
 }

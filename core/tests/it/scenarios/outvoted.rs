@@ -13,9 +13,9 @@ fn remove(world: &mut World, by: usize, node: usize) -> Result<Removal, ForceLea
     world.tell(by, |engine, now| engine.remove(now, &name))
 }
 
-fn outvoted(world: &World) -> Vec<usize> {
+fn without_quorum(world: &World) -> Vec<usize> {
     let mut nodes = world.running();
-    nodes.retain(|&node| world.nodes[node].engine().is_outvoted());
+    nodes.retain(|&node| world.nodes[node].engine().lacks_quorum_to_remove());
     nodes
 }
 
@@ -53,7 +53,7 @@ fn only_a_side_with_quorum_or_half_of_a_pair_removes_members() {
             },
         );
         assert_eq!(
-            outvoted(&world),
+            without_quorum(&world),
             group(expected.start, expected.end),
             "{case}"
         );
@@ -62,11 +62,11 @@ fn only_a_side_with_quorum_or_half_of_a_pair_removes_members() {
             assert_eq!(result, Ok(Removal::Asserted), "{case}");
             continue;
         }
-        assert_eq!(result, Err(ForceLeaveError::Outvoted), "{case}");
+        assert_eq!(result, Err(ForceLeaveError::NoQuorum), "{case}");
         world.network.mend();
         world.run_for(s(60));
         assert!(world.agree(&group(0, size)), "{case}");
-        assert_eq!(outvoted(&world), [0; 0], "{case}");
+        assert_eq!(without_quorum(&world), [0; 0], "{case}");
     }
 }
 
@@ -76,10 +76,10 @@ fn half_of_the_voters_need_the_override_after_a_power_cut() {
     (0..6).for_each(|node| world.crash(node));
     world.start(0);
     world.run_for(s(8));
-    assert_eq!(outvoted(&world), [0]);
+    assert_eq!(without_quorum(&world), [0]);
     (1..3).for_each(|node| world.start(node));
     world.run_for(s(30));
-    assert_eq!(remove(&mut world, 0, 5), Err(ForceLeaveError::Outvoted));
+    assert_eq!(remove(&mut world, 0, 5), Err(ForceLeaveError::NoQuorum));
     let name = world.nodes[5].name.clone();
     let insisted = world.tell(0, |engine, now| {
         engine.remove_without_quorum(now, &name, None)
@@ -99,7 +99,7 @@ fn the_survivor_of_a_pair_needs_no_override_after_its_restart() {
 }
 
 #[test]
-fn the_half_that_loses_a_tie_is_outvoted() {
+fn the_half_that_loses_a_tie_has_no_quorum() {
     for size in [2, 4] {
         let config = Config {
             quorum_tie: QuorumTie::Oldest,
@@ -109,7 +109,7 @@ fn the_half_that_loses_a_tie_is_outvoted() {
         let mut losers = group(0, size);
         losers.retain(|node| !with_quorum(&world).contains(node));
         assert_eq!(losers.len(), size / 2);
-        assert_eq!(outvoted(&world), losers);
+        assert_eq!(without_quorum(&world), losers);
     }
 }
 
@@ -123,7 +123,7 @@ fn a_cut_off_host_removes_nobody_at_any_moment() {
             let result = remove(&mut world, 0, 1 + step % (size - 1));
             let is_held_back = matches!(
                 result,
-                Ok(Removal::Pending) | Err(ForceLeaveError::Outvoted)
+                Ok(Removal::Pending) | Err(ForceLeaveError::NoQuorum)
             );
             assert!(is_held_back, "{size} members, step {step}: {result:?}");
             world.run_for(ms(250));
@@ -171,7 +171,7 @@ fn a_node_that_has_not_noticed_a_cut_removes_no_worker() {
         world.run_for(s(30));
         let removal = world.nodes[by].engine().removal(&world.nodes[6].name);
         assert_eq!(removal, Removal::Unconfirmed);
-        assert_eq!(remove(&mut world, by, 6), Err(ForceLeaveError::Outvoted));
+        assert_eq!(remove(&mut world, by, 6), Err(ForceLeaveError::NoQuorum));
         world.network.mend();
         world.run_for(s(60));
         assert!(world.agree(&group(0, 7)));

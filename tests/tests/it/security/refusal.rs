@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use convoke::{Identity, NodeName, Secret};
+use convoke::{NodeName, Secret, TlsIdentity};
 use convoke_tests::{Fleet, Node};
 
 /// Asserts that `nodes` and `stranger` do not list each other, and have no event about each other.
@@ -104,11 +104,11 @@ fn another_cluster_name_is_refused_on_both_sides() {
 }
 
 /// Valid credentials for a test peer that speaks a future protocol version.
-fn identity_of_the_future(fleet: &Fleet, n: u8) -> Identity {
+fn identity_of_the_future(fleet: &Fleet, n: u8) -> TlsIdentity {
     let secret =
         Secret::load(&fleet.folder().join("config/convoke/secret")).expect("a node made it");
     let name: NodeName = fleet.name(n).parse().expect("a valid name");
-    Identity::new(&name, &secret).expect("a certificate")
+    TlsIdentity::new(&name, &secret).expect("a certificate")
 }
 
 const FUTURE: &[u8] = b"convoke/99";

@@ -66,7 +66,7 @@ fn a_released_connection_id_is_valid() {
 /// A member does not know the name of a seed's replacement, so both use a key that has none.
 #[test]
 fn the_probe_of_a_missing_seed_matches_the_release() {
-    let identity = Identity::new(&name(), &secret()).unwrap();
+    let identity = TlsIdentity::new(&name(), &secret()).unwrap();
     let key = u64::from_be_bytes(golden("key.connection_id.anyone").try_into().unwrap());
     let sent = identity.credentials().probe_anyone();
     let released_seed = HashedConnectionIdGenerator::from_key(key);
@@ -82,7 +82,7 @@ fn the_probe_of_a_missing_seed_matches_the_release() {
 #[test]
 fn a_released_certificate_is_accepted() {
     let released = CertificateDer::from(golden("certificate.node"));
-    let identity = Identity::new(&name(), &secret()).unwrap();
+    let identity = TlsIdentity::new(&name(), &secret()).unwrap();
     assert_eq!(
         identity
             .credentials()
@@ -94,7 +94,7 @@ fn a_released_certificate_is_accepted() {
 
 #[test]
 fn a_current_certificate_has_the_released_authority_and_names() {
-    let identity = Identity::new(&name(), &secret()).unwrap();
+    let identity = TlsIdentity::new(&name(), &secret()).unwrap();
     let mut released = RootCertStore::empty();
     released
         .add(golden("certificate.authority").into())

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;
 
-use super::Identity;
+use super::TlsIdentity;
 use super::credentials::Credentials;
 
 type Make<T> = dyn Fn(&Credentials) -> T + Send + Sync;
 
 /// A cached value that is recomputed when the credentials have changed. Clones share the cache.
 pub(crate) struct Following<T> {
-    identity: Identity,
+    identity: TlsIdentity,
     make: Arc<Make<T>>,
     /// The value, with the generation of the credentials that it was computed from.
     cached: Arc<ArcSwapOption<(u64, Arc<T>)>>,
@@ -19,7 +19,7 @@ pub(crate) struct Following<T> {
 
 impl<T> Following<T> {
     pub(crate) fn new(
-        identity: &Identity,
+        identity: &TlsIdentity,
         make: impl Fn(&Credentials) -> T + Send + Sync + 'static,
     ) -> Self {
         Self {

@@ -57,7 +57,7 @@ pub(crate) const HELLO_ALPN: &[u8] = b"convoke-hello/1";
 ///
 /// Clones are cheap and share their state.
 #[derive(Clone)]
-pub struct Identity {
+pub struct TlsIdentity {
     name: NodeName,
     /// The credentials at the start, which the public accessors borrow from.
     initial: Arc<Credentials>,
@@ -77,7 +77,7 @@ pub struct IdentityError(String);
 #[error("its certificate carries no valid node name")]
 pub struct Unnamed;
 
-impl Identity {
+impl TlsIdentity {
     /// Generates an ECDSA P-256 key, and a certificate for `name` that derives from `secret`.
     ///
     /// # Errors
@@ -144,21 +144,21 @@ impl Identity {
         &self.initial.own.cert[0]
     }
 
-    /// A copy of the private key of [`Identity::certificate`]. Empty in PKI mode.
+    /// A copy of the private key of [`TlsIdentity::certificate`]. Empty in PKI mode.
     pub fn private_key(&self) -> PrivatePkcs8KeyDer<'static> {
         PrivatePkcs8KeyDer::from(self.initial.derived_key.to_vec())
     }
 }
 
-impl fmt::Debug for Identity {
+impl fmt::Debug for TlsIdentity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Identity")
+        f.debug_struct("TlsIdentity")
             .field("name", &self.name)
             .finish_non_exhaustive()
     }
 }
 
-/// The fingerprint of a secret, as [`Identity::fingerprint`] reports it.
+/// The fingerprint of a secret, as [`TlsIdentity::fingerprint`] reports it.
 pub fn fingerprint(secret: &Secret) -> String {
     DerivedKeys::from(secret).fingerprint()
 }
@@ -168,7 +168,7 @@ pub fn server_name(id: NodeId) -> String {
     format!("n{id}.convoke.internal")
 }
 
-/// The name of the node at the other end of a connection that an [`Identity`] has authenticated.
+/// The name of the node at the other end of a connection that a [`TlsIdentity`] has authenticated.
 ///
 /// This is the name in the peer's certificate. Under a
 /// [`NameBinding`](crate::security::NameBinding), it is the name that the peer stated and that the
@@ -248,7 +248,7 @@ mod tests {
         text.parse().unwrap()
     }
 
-    fn verify(examiner: &Identity, shown: &Identity) -> Result<Option<u64>, Rejection> {
+    fn verify(examiner: &TlsIdentity, shown: &TlsIdentity) -> Result<Option<u64>, Rejection> {
         examiner
             .credentials()
             .verify(&[shown.certificate().clone()])
@@ -257,9 +257,9 @@ mod tests {
     #[test]
     fn only_nodes_with_the_same_secret_accept_each_other() {
         let secret = Secret::generate();
-        let a = Identity::new(&name("a@10.0.0.1"), &secret).unwrap();
-        let b = Identity::new(&name("b@10.0.0.2"), &secret).unwrap();
-        let stranger = Identity::new(&name("b@10.0.0.2"), &Secret::generate()).unwrap();
+        let a = TlsIdentity::new(&name("a@10.0.0.1"), &secret).unwrap();
+        let b = TlsIdentity::new(&name("b@10.0.0.2"), &secret).unwrap();
+        let stranger = TlsIdentity::new(&name("b@10.0.0.2"), &Secret::generate()).unwrap();
         assert_eq!(verify(&a, &b), Ok(None));
         assert_eq!(verify(&a, &stranger), Err(Rejection::OtherSecret));
         assert_eq!(verify(&stranger, &a), Err(Rejection::OtherSecret));
@@ -274,7 +274,7 @@ mod tests {
             ["h".repeat(63).as_str(); 3].join(".")
         );
         for text in ["a@10.0.0.1", "a_b-9@::1", "convoke1@n1.example.org", &long] {
-            let identity = Identity::new(&name(text), &secret).unwrap();
+            let identity = TlsIdentity::new(&name(text), &secret).unwrap();
             assert_eq!(certified_name(identity.certificate()), Ok(name(text)));
         }
     }
@@ -319,7 +319,7 @@ mod tests {
     #[test]
     fn the_keys_of_resets_and_connection_ids_outlive_the_process_and_differ_by_node() {
         let secret = Secret::generate();
-        let identity = |text| Identity::new(&name(text), &secret).unwrap();
+        let identity = |text| TlsIdentity::new(&name(text), &secret).unwrap();
         let (a, again, b) = (
             identity("a@10.0.0.1"),
             identity("a@10.0.0.1"),
@@ -350,7 +350,7 @@ mod tests {
     fn probes_and_certificates_of_every_accepted_secret_work_until_it_is_retired() {
         let (own, peer) = (name("a@10.0.0.1"), name("b@10.0.0.2"));
         let secrets = [Secret::generate(), Secret::generate()];
-        let node = Identity::new(&own, &secrets[1]).unwrap();
+        let node = TlsIdentity::new(&own, &secrets[1]).unwrap();
         let keys = ResetKeys::new(&node, false);
         let accept = |secrets| {
             let next =
@@ -359,8 +359,8 @@ mod tests {
         };
         let peers = secrets
             .each_ref()
-            .map(|secret| Identity::new(&peer, secret).unwrap());
-        let is_answered = |peer: &Identity| {
+            .map(|secret| TlsIdentity::new(&peer, secret).unwrap());
+        let is_answered = |peer: &TlsIdentity| {
             let ((id, expected), mut token) = (peer.credentials().probe(&own), [0; 32]);
             keys.sign(&id, &mut token);
             keys.validate(&id).is_ok() && token == expected.unwrap().as_ref()

@@ -20,7 +20,7 @@ use quinn::crypto::{CryptoError, HmacKey};
 use quinn_proto::{ConnectionId, ConnectionIdGenerator, HashedConnectionIdGenerator, InvalidCid};
 use ring::hmac;
 
-use super::Identity;
+use super::TlsIdentity;
 use super::credentials::Credentials;
 use super::following::Following;
 use crate::secret::DerivedKeys;
@@ -36,14 +36,14 @@ pub(crate) struct KeyPair {
     reset: hmac::Key,
 }
 
-/// The keys of one endpoint, and its [`Identity::is_seeking`].
+/// The keys of one endpoint, and its [`TlsIdentity::is_seeking`].
 #[derive(Clone)]
 pub(crate) struct ResetKeys(Following<Vec<KeyPair>>, Arc<AtomicBool>);
 
 impl ResetKeys {
     /// The keys of the RPC port or the gossip port. If the two shared their reset keys, one port
     /// would reveal the token for a connection id that is in use on the other (RFC 9000 §21.11).
-    pub(crate) fn new(identity: &Identity, is_rpc: bool) -> Self {
+    pub(crate) fn new(identity: &TlsIdentity, is_rpc: bool) -> Self {
         let name = identity.name().clone();
         let pairs = Following::new(identity, move |credentials| {
             let pair = |shared: &DerivedKeys, private: &DerivedKeys| KeyPair {

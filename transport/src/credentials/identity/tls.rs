@@ -16,14 +16,14 @@ use rustls::sign::SingleCertAndKey;
 use rustls::version::TLS13;
 
 use super::following::Following;
-use super::{Identity, provider};
+use super::{TlsIdentity, provider};
 
 /// TLS sessions that a server caches for resumption. Allocated up front.
 const SERVER_SESSIONS_MAX: usize = 32;
 /// Session tickets per handshake. Each resumption issues a new one.
 const TICKETS: usize = 1;
 
-impl Identity {
+impl TlsIdentity {
     /// Settings that accept `protocols` and require a client certificate of this cluster.
     pub(super) fn tls_server_for(&self, protocols: Vec<Vec<u8>>) -> Arc<dyn ServerConfig> {
         Arc::new(Following::new(self, move |credentials| {

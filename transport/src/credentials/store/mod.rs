@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 
 use crate::identity::credentials::Credentials;
 use crate::identity::pki::Pki;
-use crate::identity::{Identity, fingerprint};
+use crate::identity::{TlsIdentity, fingerprint};
 use crate::secret::{Keyring, KeyringError, Secret, SecretError, file};
 use crate::security::{
     Concern, CredentialError, CredentialStatus, Mode, NameBinding, Secrets, Security,
@@ -29,7 +29,7 @@ pub(crate) use watcher::watch_files;
 
 #[derive(Debug)]
 pub(crate) struct CredentialStore {
-    identity: Identity,
+    identity: TlsIdentity,
     /// For [`Secrets::FromOptions`].
     given: Secret,
     bindings: Vec<NameBinding>,
@@ -56,7 +56,7 @@ impl CredentialStore {
         let stamps = Stamps::of(&settings);
         let (credentials, status, keyring) = load(name, &given, &bindings, &settings, None)?;
         Ok(Self {
-            identity: Identity::with(name, credentials),
+            identity: TlsIdentity::with(name, credentials),
             given,
             bindings,
             keyring: ArcSwapOption::from_pointee(keyring),
@@ -69,7 +69,7 @@ impl CredentialStore {
         })
     }
 
-    pub(crate) fn identity(&self) -> &Identity {
+    pub(crate) fn identity(&self) -> &TlsIdentity {
         &self.identity
     }
 

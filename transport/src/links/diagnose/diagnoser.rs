@@ -13,7 +13,7 @@ use super::comparison::other_version;
 use super::findings::Findings;
 use super::handshake::{Handshake, try_handshake};
 use super::{Check, Diagnosis, Outcome, hints, path};
-use crate::identity::{self, Identity};
+use crate::identity::{self, TlsIdentity};
 use crate::links::quic::errors::{self, Refused};
 use crate::links::quic::hello;
 use crate::net::network::Network;
@@ -32,7 +32,7 @@ const PACKET_LOSS: &str = "This member counts as running, so first repeat the ch
 
 /// The local side of a diagnosis: its identity, endpoints and settings.
 pub(super) struct Diagnoser<'a> {
-    pub(super) identity: &'a Identity,
+    pub(super) identity: &'a TlsIdentity,
     pub(super) cluster_name: &'a str,
     /// The address that the local node advertises, if it runs.
     pub(super) advertised: Option<SocketAddr>,

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use quinn::{Connection, ConnectionError, Endpoint};
 
-use crate::identity::{GOSSIP_ALPN, HELLO_ALPN, Identity, RPC_ALPN};
+use crate::identity::{GOSSIP_ALPN, HELLO_ALPN, RPC_ALPN, TlsIdentity};
 use crate::links::quic::as_family_of;
 use crate::links::quic::errors::{self, Refused};
 use crate::links::quic::hello;
@@ -31,7 +31,7 @@ pub(super) enum Handshake {
 
 /// Performs the handshake. It waits for QUIC's own timeout, so the caller sets a shorter one.
 pub(super) async fn try_handshake(
-    identity: &Identity,
+    identity: &TlsIdentity,
     endpoint: &Endpoint,
     to: SocketAddr,
 ) -> Handshake {
@@ -46,7 +46,11 @@ pub(super) async fn try_handshake(
 }
 
 /// Retries with RPC and with every past or future gossip version, to see which the peer selects.
-async fn identify_protocol(identity: &Identity, endpoint: &Endpoint, to: SocketAddr) -> Handshake {
+async fn identify_protocol(
+    identity: &TlsIdentity,
+    endpoint: &Endpoint,
+    to: SocketAddr,
+) -> Handshake {
     let versions = VERSIONS.map(|n| format!("convoke/{n}").into_bytes());
     let offered: Vec<Vec<u8>> = versions.chain([RPC_ALPN.to_vec()]).collect();
     match offer(identity, endpoint, to, &offered).await {
@@ -71,7 +75,7 @@ pub(super) enum Failed {
 }
 
 pub(super) async fn offer(
-    identity: &Identity,
+    identity: &TlsIdentity,
     endpoint: &Endpoint,
     to: SocketAddr,
     protocols: &[Vec<u8>],

@@ -63,7 +63,7 @@ pub enum Check {
 
 impl Check {
     /// The checks that a join needs, in the order in which they run. [`Check::Rpc`] follows them.
-    pub const ALL: [Self; 10] = *Self::VARIANTS.first_chunk().expect("all but the last");
+    pub const FOR_JOIN: [Self; 10] = *Self::VARIANTS.first_chunk().expect("all but the last");
 
     /// The lower-case name of the variant, such as `udp`.
     pub fn as_str(self) -> &'static str {

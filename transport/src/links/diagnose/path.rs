@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::Outcome;
-use crate::identity::Identity;
+use crate::identity::TlsIdentity;
 use crate::net::address::Interfaces;
 use crate::net::network::Network;
 use crate::net::reachability::port_check::{self, PortState};
@@ -66,7 +66,7 @@ pub(super) async fn probe(
     network: &dyn Network,
     local: SocketAddr,
     to: SocketAddr,
-    identity: &Identity,
+    identity: &TlsIdentity,
     meant: Option<&NodeName>,
 ) -> Path {
     let probe = async {

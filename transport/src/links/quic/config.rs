@@ -1,4 +1,4 @@
-//! QUIC settings for endpoints, clients and servers, on top of an [`Identity`]'s TLS settings.
+//! QUIC settings for endpoints, clients and servers, on top of a [`TlsIdentity`]'s TLS settings.
 //!
 //! Packets never exceed 1,200 bytes, which every QUIC path must support, and every buffer has a limit.
 
@@ -11,7 +11,7 @@ use quinn::{
 };
 
 use crate::identity::reset_keys::ResetKeys;
-use crate::identity::{GOSSIP_ALPN, Identity, RPC_ALPN, SERVICES_ALPN};
+use crate::identity::{GOSSIP_ALPN, RPC_ALPN, SERVICES_ALPN, TlsIdentity};
 
 /// Peers whose TLS session a client caches for resumption.
 const SESSIONS_MAX: usize = 256;
@@ -28,7 +28,7 @@ const INCOMING_MAX: usize = 1024;
 const INCOMING_BUFFER_BYTES: u64 = 64 << 10;
 const INCOMING_BUFFER_BYTES_TOTAL: u64 = 8 << 20;
 
-impl Identity {
+impl TlsIdentity {
     /// Client settings for connections to named nodes. Connect with the peer's
     /// [`server_name`](crate::identity::server_name), which keys the session cache, and check
     /// [`peer_name`](crate::identity::peer_name) after the handshake.

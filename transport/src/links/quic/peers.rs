@@ -18,7 +18,7 @@ use rustls::pki_types::UnixTime;
 use crate::host::runtime::tasks::Tasks;
 use crate::identity::credentials::Credentials;
 use crate::identity::rejection::Rejection;
-use crate::identity::{self, Identity};
+use crate::identity::{self, TlsIdentity};
 use crate::links::quic::drain::{self, Drain, Work};
 use crate::links::quic::gate::{Gate, Place};
 use crate::links::quic::link::Close;
@@ -36,7 +36,7 @@ pub(crate) enum Port {
 
 #[derive(Debug)]
 pub(crate) struct Peers {
-    identity: Identity,
+    identity: TlsIdentity,
     gates: [Gate; 2],
     /// By serial number. A memory address as the key would change the order from run to run.
     open: DashMap<u64, Weak<Entry>>,
@@ -66,7 +66,7 @@ struct Entry {
 }
 
 impl Peers {
-    pub(crate) fn new(identity: Identity, limits: Limits) -> Self {
+    pub(crate) fn new(identity: TlsIdentity, limits: Limits) -> Self {
         Self {
             identity,
             gates: [(); 2].map(|()| Gate::new(limits)),

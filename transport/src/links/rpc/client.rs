@@ -271,7 +271,7 @@ async fn exchange(
         .await
         .map_err(|error| unreachable(errors::describe(&error)))?;
     let mut bytes = postcard::to_vec(request).expect("a request is plain data");
-    view.sign(&mut bytes);
+    view.append_identity(&mut bytes);
     send.write_all(&bytes)
         .await
         .map_err(|error| unreachable(error.to_string()))?;

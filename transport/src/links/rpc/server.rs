@@ -164,7 +164,7 @@ async fn respond(
         None => Response::Unknown,
     };
     let mut bytes = postcard::to_vec(&response).expect("a response is plain data");
-    view.sign(&mut bytes);
+    view.append_identity(&mut bytes);
     if send.write_all(&bytes).await.is_ok() && send.finish().is_ok() {
         let _ = send.stopped().await;
     }

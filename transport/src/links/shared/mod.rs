@@ -23,7 +23,7 @@ use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use crate::credentials::store::CredentialStore;
 use crate::host::runtime::clock::Clock;
 use crate::host::runtime::tasks::{Failure, Tasks};
-use crate::identity::Identity;
+use crate::identity::TlsIdentity;
 use crate::links::quic::errors::LogLimit;
 use crate::links::quic::peers::Peers;
 use crate::links::quic::pool::Pool;
@@ -48,7 +48,7 @@ const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(1500);
 /// The state that a node's tasks share. `core/docs/architecture.md` lists the locks that the driver takes.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    pub(crate) identity: Identity,
+    pub(crate) identity: TlsIdentity,
     pub(crate) credential_store: Arc<CredentialStore>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) network: Arc<dyn Network>,

@@ -18,7 +18,7 @@ use convoke_core::{Instant, NodeName};
 
 use crate::host::runtime::random;
 use crate::host::runtime::timeout::within;
-use crate::identity::Identity;
+use crate::identity::TlsIdentity;
 use crate::net::reachability::socket::ProbeSocket;
 
 /// Length of the reset token that ends a response.
@@ -33,14 +33,14 @@ pub(crate) struct ResetProbe {
 
 impl ResetProbe {
     /// A fresh probe that only the named node can answer.
-    pub(crate) fn new(identity: &Identity, name: &NodeName) -> Self {
+    pub(crate) fn new(identity: &TlsIdentity, name: &NodeName) -> Self {
         let (id, tag) = identity.credentials().probe(name);
         let token = tag.and_then(|tag| tag.as_ref().first_chunk().copied());
         Self::with_id(&id, token)
     }
 
     /// A probe that any node answers while it looks for its first cluster. The token is unknown, so any reset counts.
-    pub(crate) fn for_anyone(identity: &Identity) -> Self {
+    pub(crate) fn for_anyone(identity: &TlsIdentity) -> Self {
         Self::with_id(&identity.credentials().probe_anyone(), None)
     }
 
@@ -54,7 +54,7 @@ impl ResetProbe {
 
     /// A probe for the named node's RPC port. That port uses different reset keys, so the token is
     /// unknown and any reset counts.
-    pub(crate) fn for_rpc(identity: &Identity, name: &NodeName) -> Self {
+    pub(crate) fn for_rpc(identity: &TlsIdentity, name: &NodeName) -> Self {
         Self {
             token: None,
             ..Self::new(identity, name)
@@ -185,7 +185,7 @@ mod tests {
         text.parse().unwrap()
     }
 
-    fn endpoint(identity: &Identity) -> quinn::Endpoint {
+    fn endpoint(identity: &TlsIdentity) -> quinn::Endpoint {
         let socket = std::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let (config, server) = (
             identity.endpoint_config(),
@@ -203,8 +203,8 @@ mod tests {
     async fn a_node_answers_only_probes_for_its_secret_and_name() {
         let secret = Secret::generate();
         let (a, b) = (name("a@127.0.0.1"), name("b@127.0.0.1"));
-        let caller = Identity::new(&a, &secret).unwrap();
-        let callee = Identity::new(&b, &secret).unwrap();
+        let caller = TlsIdentity::new(&a, &secret).unwrap();
+        let callee = TlsIdentity::new(&b, &secret).unwrap();
         let endpoint = endpoint(&callee);
         let at = endpoint.local_addr().unwrap();
         for _ in 0..50 {
@@ -218,7 +218,7 @@ mod tests {
             assert!(long.is_answered_at_length::<1200>(&socket, PATIENCE).await);
         }
         let socket = connected(at).await;
-        let stranger = Identity::new(&a, &Secret::generate()).unwrap();
+        let stranger = TlsIdentity::new(&a, &Secret::generate()).unwrap();
         assert!(
             !ResetProbe::new(&caller, &a)
                 .is_answered(&socket, SOON)
@@ -240,7 +240,7 @@ mod tests {
     async fn a_closed_port_or_another_probes_token_is_no_answer() {
         let secret = Secret::generate();
         let b = name("b@127.0.0.1");
-        let caller = Identity::new(&b, &secret).unwrap();
+        let caller = TlsIdentity::new(&b, &secret).unwrap();
         let silent = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let at = silent.local_addr().unwrap();
         let socket = connected(at).await;

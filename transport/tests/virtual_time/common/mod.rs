@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use convoke::testing::{Cluster, Host};
-use convoke::{Identity, Node, Options};
+use convoke::{Node, Options, TlsIdentity};
 use quinn::udp::Transmit;
 use quinn::{AsyncUdpSocket, Endpoint, EndpointConfig, ServerConfig, TokioRuntime};
 
@@ -102,8 +102,8 @@ pub(crate) fn data_dir(host: &Host) -> PathBuf {
 }
 
 /// Credentials for this name, from the cluster's secret.
-pub(crate) fn identity(host: &Host, text: &str) -> Identity {
-    Identity::new(&name(text), &host.options().secret).unwrap()
+pub(crate) fn identity(host: &Host, text: &str) -> TlsIdentity {
+    TlsIdentity::new(&name(text), &host.options().secret).unwrap()
 }
 
 pub(crate) fn bind(host: &Host, address: SocketAddr) -> io::Result<Arc<dyn AsyncUdpSocket>> {

@@ -40,7 +40,7 @@ async fn a_rolling_restart() {
 
 #[tokio::test(start_paused = true)]
 async fn no_start_restart_or_single_failure_costs_a_node_its_owners() {
-    let is_outvoted =
+    let lacks_quorum =
         |view: &View| view.try_owners("k", 1, &BTreeMap::new()) == Err(Uncertainty::Outvoted);
     for case @ (size, setup) in cases(&[1, 2, 3, 13]) {
         let cluster = setup.hosts(size);
@@ -48,7 +48,7 @@ async fn no_start_restart_or_single_failure_costs_a_node_its_owners() {
         let start = async |host: &Host| {
             let node = host.start().await.unwrap();
             // Each watcher ends when its node stops.
-            let watcher = async move { node.wait_for(is_outvoted).await.is_some() };
+            let watcher = async move { node.wait_for(lacks_quorum).await.is_some() };
             watchers.borrow_mut().spawn(watcher);
         };
         join_all(cluster.hosts().iter().map(start)).await;
@@ -70,8 +70,8 @@ async fn no_start_restart_or_single_failure_costs_a_node_its_owners() {
             start(&cluster[0]).await;
             settle(&cluster).await;
         }
-        while let Some(was_outvoted) = watchers.borrow_mut().try_join_next() {
-            assert!(!was_outvoted.unwrap(), "{case:?}");
+        while let Some(lacked_quorum) = watchers.borrow_mut().try_join_next() {
+            assert!(!lacked_quorum.unwrap(), "{case:?}");
         }
     }
 }

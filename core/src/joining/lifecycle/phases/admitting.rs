@@ -3,12 +3,12 @@
 use crate::context::{Context, side};
 use crate::joining::formation::Formation;
 use crate::joining::lifecycle::admit::{Applicant, Conditions};
-use crate::joining::lifecycle::{Lifecycle, Phase};
+use crate::joining::lifecycle::{MembershipLifecycle, Phase};
 use crate::joining::meeting;
 use crate::model::name::NodeId;
 use crate::wire::message::{Contact, Intent, JoinRequest, Refusal};
 
-impl Lifecycle {
+impl MembershipLifecycle {
     /// Returns the applicant if it is to be answered now. `closed`: see [`Conditions::closed`].
     pub(crate) fn on_join_request(
         &mut self,
@@ -109,7 +109,7 @@ impl Lifecycle {
             }
             return Some(applicant);
         };
-        let asks_back = asks_back && refusal == Refusal::SmallerCluster;
+        let asks_back = asks_back && refusal == Refusal::WrongDirection;
         applicant.refuse(cx, refusal);
         self.crossings.on_answered(cx, &applicant);
         if asks_back && self.is_idle() {

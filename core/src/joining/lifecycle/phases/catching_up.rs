@@ -4,12 +4,12 @@ use crate::context::output::{Class, Target};
 use crate::context::{Context, Timer};
 use crate::joining::lifecycle::catch_up::CatchUp;
 use crate::joining::lifecycle::join::Joining;
-use crate::joining::lifecycle::{Grant, Lifecycle, Phase};
+use crate::joining::lifecycle::{Grant, MembershipLifecycle, Phase};
 use crate::model::name::NodeId;
 use crate::model::time::Instant;
 use crate::wire::message::Message;
 
-impl Lifecycle {
+impl MembershipLifecycle {
     pub(crate) fn catching_up_since(&self) -> Option<Instant> {
         match &self.phase {
             Phase::CatchingUp(catch_up) => Some(catch_up.began()),

@@ -2,10 +2,10 @@
 
 use crate::context::Context;
 use crate::context::output::JoinError;
-use crate::joining::lifecycle::{Lifecycle, Phase};
+use crate::joining::lifecycle::{MembershipLifecycle, Phase};
 use crate::wire::message::{Contact, Refusal};
 
-impl Lifecycle {
+impl MembershipLifecycle {
     /// Reverses the join, which the arrival of `target` then completes. Fails it if `target` has declined, or
     /// `has_keys` to lose.
     pub(crate) fn add(&mut self, cx: &mut Context<'_>, target: &Contact, has_keys: bool) {
@@ -20,7 +20,7 @@ impl Lifecycle {
         } else if has_keys || joining.is_declined() {
             let refused = JoinError::Refused {
                 by: target.name.clone(),
-                refusal: Refusal::SmallerCluster,
+                refusal: Refusal::WrongDirection,
             };
             self.end_join(cx, Err(refused));
         } else {

@@ -4,14 +4,14 @@ use crate::context::output::{Change, JoinError, Keys, Signal, Target};
 use crate::context::{Context, Timer};
 use crate::joining::formation::is_member;
 use crate::joining::lifecycle::join::Joining;
-use crate::joining::lifecycle::{Lifecycle, Phase, stays_apart};
+use crate::joining::lifecycle::{MembershipLifecycle, Phase, stays_apart};
 use crate::joining::meeting::Grant;
 use crate::model::member::Fingerprint;
 use crate::model::name::NodeId;
 use crate::model::time::Instant;
 use crate::wire::message::{Contact, JoinGranted, JoinRefused, Refusal, SeqNo};
 
-impl Lifecycle {
+impl MembershipLifecycle {
     pub(crate) fn join(
         &mut self,
         cx: &mut Context<'_>,

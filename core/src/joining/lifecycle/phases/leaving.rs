@@ -5,10 +5,10 @@ use std::time::Duration;
 use crate::context::output::{Change, LeaveError, Signal};
 use crate::context::{Context, Timer};
 use crate::joining::lifecycle::leave::{Departure, Leaving};
-use crate::joining::lifecycle::{Lifecycle, Phase};
+use crate::joining::lifecycle::{MembershipLifecycle, Phase};
 use crate::model::name::NodeId;
 
-impl Lifecycle {
+impl MembershipLifecycle {
     /// Asks the application to prepare for a leave. A node that `is_out`, because it is rejoining or
     /// was removed, has a cluster to leave although it lists no member.
     pub(crate) fn prepare_leave(

@@ -1,4 +1,4 @@
-//! The transitions of [`Lifecycle`](super::Lifecycle), by the phase in which they happen.
+//! The transitions of [`MembershipLifecycle`](super::MembershipLifecycle), by the phase in which they happen.
 
 mod admitting;
 mod catching_up;

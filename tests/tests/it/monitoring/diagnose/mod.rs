@@ -5,7 +5,7 @@ mod addresses;
 
 use std::net::{SocketAddr, UdpSocket};
 
-use convoke::{Identity, NodeName, Secret};
+use convoke::{NodeName, Secret, TlsIdentity};
 use convoke_tests::server::epmd::free_port;
 use convoke_tests::{Fleet, Host, Network, Node, Run, eventually, run};
 use serde_json::Value;
@@ -119,11 +119,11 @@ fn verdict(node: &Node, target: &str, expected: &str) -> Diagnosis {
     diagnose_until(node, target, |json| json["verdict"] == expected)
 }
 
-fn identity(fleet: &Fleet, name: &str) -> Identity {
+fn identity(fleet: &Fleet, name: &str) -> TlsIdentity {
     let secret =
         Secret::load(&fleet.folder().join("config/convoke/secret")).expect("a node made it");
     let name: NodeName = name.parse().expect("a valid name");
-    Identity::new(&name, &secret).expect("a certificate")
+    TlsIdentity::new(&name, &secret).expect("a certificate")
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn another_program_at_the_port_is_told_from_a_firewall() {
 }
 
 /// Accepts QUIC connections with this protocol, in a background task.
-fn serve(identity: &Identity, protocol: &[u8], at: SocketAddr) -> tokio::task::JoinHandle<()> {
+fn serve(identity: &TlsIdentity, protocol: &[u8], at: SocketAddr) -> tokio::task::JoinHandle<()> {
     let endpoint = quinn::Endpoint::server(identity.server_config(protocol), at);
     let endpoint = endpoint.expect("the fleet's own address");
     tokio::spawn(async move {
