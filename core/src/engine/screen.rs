@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | Has the local name | Nothing | None |
 //! | Has another cluster ID | Foreign | `WrongCluster` |
-//! | Has another identity | Foreign | The same, and a join request if this node may be drawn away |
+//! | Has another identity | Foreign | The same, and a join request if this node may still move without a command |
 //! | Is unknown, and this node or the sender has no identity | Foreign | Only that request |
 //! | Leaves another side, and autoheal is off | Everything | None |
 //! | A listed member, in any state | Everything | That it is suspected or failed, so that it refutes. At another address, also any earlier removal of its name |
@@ -191,18 +191,19 @@ impl Engine {
         self.shared.stats.foreign_packets += 1;
         let local = &self.shared.local;
         let has_same_id = cluster == local.cluster().tag();
-        // A node without an identity may be about to get that of the other.
         let is_from_cluster = identity.is_some();
         let have_identities = local.identity_tag().is_some() && is_from_cluster;
         // Members that still list the host's previous process do not dial a new node as their seed.
         let may_be_drawn = (has_same_id && (have_identities || local.identity_tag().is_none()))
             || (is_from_cluster && local.is_forming());
+        // `WrongCluster` marks this node as left there. With the same ID, a node without an identity may be about
+        // to get that of the other, so it is too early to say that.
         if !has_same_id || have_identities {
             let answer = Message::WrongCluster(local.profile().instance);
             self.notify(now, from, Class::Datagram, answer);
         }
         if may_be_drawn {
-            self.ask_stranger(now, from);
+            self.ask_foreign_node(now, from);
         }
     }
 

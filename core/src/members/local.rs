@@ -1,5 +1,18 @@
 //! The local node: its profile, and the cluster that it belongs to.
 //!
+//! Two values name that cluster, and packets carry a digest of each:
+//!
+//! - The **cluster ID** exists from the first start. New nodes with discovery derive it from the cluster name,
+//!   so that they can gossip before any vote, and separate clusters can therefore share it. Otherwise it is random.
+//! - The **identity** is unique. The cluster's first vote draws it, and it reaches a joiner with the voter set.
+//!   Until then, the joiner states the identity that it was told: see [`LocalNode::set_provisional_side`].
+//!
+//! The node's own version is its [`Life`]: an *admission*, which rises when its name joins as a new member, and
+//! an *incarnation*, which rises with each refutation or change. A removal ends one admission of a name.
+//!
+//! A node that leaves, is removed or loses its name *withdraws*: it moves to a random cluster ID and turns
+//! discovery off, so that only an operator brings it back.
+//!
 //! Invariants:
 //!
 //! 1. Its incarnation only grows, and nothing but the local node raises it.
@@ -17,17 +30,18 @@ use crate::model::time::Instant;
 use crate::wire::message::Target;
 use crate::wire::message::{ClusterId, Messages, Packet, Rumor};
 
-/// What the local node counts quorum against.
+/// What the local node counts quorum against. Voting decides it, and the engine copies it here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum QuorumBasis {
-    /// It is new, and has heard of no voter set.
+    /// Nothing yet: the node is new, and has heard of no voter set.
     New,
-    /// It knows that its cluster has a voter set, and waits for that.
+    /// Nothing yet: the node knows that its cluster has a voter set, but has not received it.
     AwaitingVoters,
-    /// Its member list, because it does not vote.
+    /// The member list, because voting is off.
     MemberList,
-    /// The set of a node that became a cluster of one at this time, without a vote.
+    /// Only itself: the node became a cluster of one at this time, without a vote.
     Alone(Instance),
+    /// The voter set of the cluster with this identity.
     Voted(Identity),
 }
 
@@ -40,23 +54,25 @@ pub(crate) struct LocalNode {
     admitted: bool,
     discovery: bool,
     withdrawn: bool,
-    /// The last one, even if it has ended.
+    /// The cause of the last withdrawal. It is stale unless `withdrawn` is set.
     withdrawal: Option<Withdrawal>,
     leaving: bool,
     quorum_basis: QuorumBasis,
-    /// Whether it has taken part in an election.
+    /// Whether its cluster has held a leader election, and so has fencing tokens to lose.
     has_lease: bool,
     /// Whether this process has joined its cluster, or admitted a node to it, by a command.
     has_joined_by_command: bool,
     /// The longest interval of its discovery strategies.
     discovery_interval: Duration,
-    /// See `VotingState::new_until`.
+    /// End of the grace period of a node that started without state: `suspicion_min` after it met its first
+    /// peer, or as soon as it has a voter set. See [`Self::was_member`].
     new_until: Instant,
-    /// The same for a node that its peers have taken into a cluster, which has not admitted it itself.
+    /// End of the grace period of a new node that adopted an identity from a peer's packet. No member of that
+    /// cluster has granted it an admission above those of earlier nodes with its name.
     adoption_grace_until: Instant,
-    /// The side that the node has entered, while its voter set is on its way, and until when at most.
+    /// The rank and identity to state until the voter set arrives, and when they expire.
     provisional_side: Option<(Side, Instant)>,
-    /// Whether an earlier process got its admission.
+    /// Whether the admission was read from storage, and not granted to this process.
     has_stored_admission: bool,
     /// Whether the cluster ID is the one that new nodes derive from the cluster name.
     has_derived_id: bool,
@@ -159,6 +175,7 @@ impl LocalNode {
         self.discovery_interval = self.discovery_interval.max(interval);
     }
 
+    /// The identity in the node's voter set.
     pub(crate) fn identity(&self) -> Option<Identity> {
         match self.quorum_basis {
             QuorumBasis::Voted(identity) => Some(identity),
@@ -166,7 +183,7 @@ impl LocalNode {
         }
     }
 
-    /// The identity that the node's packets state.
+    /// The identity that the node's packets state: that of its voter set, or else the provisional one.
     #[inline]
     pub(crate) fn identity_tag(&self) -> Option<IdentityTag> {
         let provisional = || self.provisional_side()?.identity;
@@ -177,7 +194,8 @@ impl LocalNode {
         self.provisional_side.map(|(side, _)| side)
     }
 
-    /// Whether any node with the local cluster ID belongs here, although one of the two has no identity.
+    /// Whether an equal cluster ID proves that a peer is in this cluster, if one of the two has no identity.
+    /// A random ID does. A derived ID has to suffice when voting is off, because no identity will follow.
     pub(crate) fn trusts_cluster_id(&self) -> bool {
         self.has_unique_cluster_id() || self.quorum_basis == QuorumBasis::MemberList
     }
@@ -197,29 +215,33 @@ impl LocalNode {
         self.quorum_basis == QuorumBasis::New
     }
 
-    /// Whether the cluster's id differs from the one that new nodes derive from the cluster name.
+    /// Whether the cluster ID is random, and not the one that new nodes derive from the cluster name.
     pub(crate) fn has_unique_cluster_id(&self) -> bool {
         !self.has_derived_id
     }
 
-    /// Whether the node has been a member of the cluster, and so can have been removed from it. Having
-    /// just discovered other new nodes is not enough.
+    /// Whether a removal of the node's name can concern this node.
+    ///
+    /// Every new node starts with admission 1, so the tombstone of an earlier node with its name covers it too.
+    /// During its two grace periods it therefore asks for a higher admission instead of withdrawing. A node
+    /// without discovery never asks by itself, and has no grace.
     pub(crate) fn was_member(&self, now: Instant) -> bool {
         self.admitted && (now >= self.new_until.max(self.adoption_grace_until) || !self.discovery)
     }
 
-    /// Whether this node was admitted after `other` had started. A member that knew nothing of `other` may
-    /// then have given it the lower admission.
+    /// Whether this process started after `other`, another process with its name, and was admitted since. A
+    /// higher admission of `other` then does not mean that it has replaced this node: the seed that admitted
+    /// this node may not have heard of `other`.
     pub(crate) fn succeeds(&self, other: &Profile) -> bool {
         !self.has_stored_admission && other.instance < self.profile.instance
     }
 
-    /// The same without the other's profile. A process's incarnation begins at its start time.
+    /// Like [`Self::succeeds`], for a rumor without a profile. A process's incarnation begins at its start time.
     pub(crate) fn succeeds_life(&self, other: Life) -> bool {
         !self.has_stored_admission && other.incarnation.0 < self.profile.instance.started_ms()
     }
 
-    /// Returns whether the identity has changed.
+    /// Copies what voting knows about the node. Returns whether the identity has changed.
     pub(crate) fn set_quorum_basis(
         &mut self,
         quorum_basis: QuorumBasis,
@@ -227,7 +249,9 @@ impl LocalNode {
         new_until: Instant,
     ) -> bool {
         let before = self.identity();
-        (self.quorum_basis, self.has_lease, self.new_until) = (quorum_basis, has_lease, new_until);
+        self.quorum_basis = quorum_basis;
+        self.has_lease = has_lease;
+        self.new_until = new_until;
         if self.identity().is_some() {
             self.provisional_side = None;
         }
@@ -238,14 +262,19 @@ impl LocalNode {
         self.adoption_grace_until = until;
     }
 
-    /// Speaks for a side until the node has a voted set. It never gives up an identity that way.
+    /// States the rank and identity of the cluster that the node has just entered, until its voter set arrives
+    /// or `until`. The node would otherwise look new to its peers, and could move on to a lesser cluster.
+    ///
+    /// An identity that the node already states is never replaced.
     pub(crate) fn set_provisional_side(&mut self, side: Side, until: Instant) {
+        // With voting off and no identity to state, the node's own rank is already right.
         let is_news = side.identity.is_some() || self.quorum_basis != QuorumBasis::MemberList;
         if self.identity_tag().is_none() && is_news {
             self.provisional_side = Some((side, until));
         }
     }
 
+    /// Drops the provisional side if it has expired.
     pub(crate) fn sweep(&mut self, now: Instant) {
         self.provisional_side.take_if(|(_, until)| *until <= now);
     }
@@ -309,7 +338,8 @@ impl LocalNode {
     /// Records that the cluster has other members. Returns whether that is new.
     pub(crate) fn mark_admitted(&mut self) -> bool {
         let changed = !self.admitted || self.withdrawn;
-        (self.admitted, self.withdrawn) = (true, false);
+        self.admitted = true;
+        self.withdrawn = false;
         changed
     }
 
@@ -326,7 +356,9 @@ impl LocalNode {
     /// Moves to a new cluster of its own, with discovery off.
     pub(crate) fn withdraw(&mut self, cluster: ClusterId, withdrawal: Withdrawal) {
         self.withdrawal = Some(withdrawal);
-        (self.withdrawn, self.discovery, self.leaving) = (true, false, false);
+        self.withdrawn = true;
+        self.discovery = false;
+        self.leaving = false;
         self.start_over(cluster);
     }
 
@@ -343,8 +375,10 @@ impl LocalNode {
         self.has_stored_admission = false;
         self.has_joined_by_command = false;
         self.has_derived_id = cluster == ClusterId::from_name(&self.cluster_name);
-        (self.provisional_side, self.adoption_grace_until) = (None, Instant::ORIGIN);
-        // Voting sets it again at once, but the packets that it sends meanwhile must not state the old one.
+        self.provisional_side = None;
+        self.adoption_grace_until = Instant::ORIGIN;
+        // Voting sets the basis again at once, but the packets that it sends meanwhile must not state the old
+        // identity.
         if self.quorum_basis != QuorumBasis::MemberList {
             self.quorum_basis = QuorumBasis::AwaitingVoters;
         }

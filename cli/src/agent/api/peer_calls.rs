@@ -80,7 +80,8 @@ pub(super) async fn call(
 ) -> Result<Payload, CallError> {
     let retry_at = Instant::now() + REDIAL_WITHIN;
     let answer = node.call(member, handler, payload.clone(), timeout).await;
-    // So quick a failure may be that of an earlier dial or connection, from before the member recovered.
+    // The node remembers a failed dial for a moment, and may still hold a dead connection. A call that fails
+    // this quickly may therefore not have tried the member, which may have recovered since.
     let is_lost = matches!(
         answer,
         Err(CallError::Unreachable(_) | CallError::Disconnected(_))

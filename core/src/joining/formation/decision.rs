@@ -36,7 +36,7 @@ pub(super) struct NewNode {
     pub(super) is_join_only: bool,
     /// It meets its bootstrap condition by itself.
     pub(super) suffices: bool,
-    /// It did so at its first start, and has since neither voted nor changed its cluster.
+    /// It met that condition by itself at its first start, and has since neither voted nor changed its cluster.
     pub(super) is_untouched: bool,
     /// It has come from another cluster, whose voter set it has given up.
     pub(super) has_moved_in: bool,

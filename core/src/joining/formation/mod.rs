@@ -7,6 +7,10 @@
 //!   a voter set:                                         Reaching ─▶ Reached
 //! ```
 //!
+//! The first row is that of a new node, which must rule out a running cluster before it helps to form one. A
+//! *pass* is one round in which discovery names its seeds, and a *proposal* is a pending join request to one of
+//! them. In the second row, the node has a cluster, and waits until its member list can be trusted.
+//!
 //! A node goes from any stage to `Reaching` when it hears of a voter set, and starts again when it
 //! changes its cluster. The times are those of [`Config::lan`](crate::Config::lan).
 //!
@@ -103,9 +107,13 @@ pub enum DiscoveryStep {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
+    /// The node waits for discovery to name its seeds.
     Discovering,
+    /// It waits for the seeds to answer its join requests.
     Asking,
+    /// It is a seed itself, and waits for the members of a running cluster to notice it.
     Listening,
+    /// It is the only seed, and waits for their next discovery pass.
     ListeningAlone,
     /// The node is about to become a cluster of one, without a vote.
     Alone,
@@ -113,8 +121,11 @@ enum Stage {
     Founding,
     /// It only votes on the first set of another node.
     Following,
+    /// It has withdrawn from its cluster, and waits for an operator.
     Removed,
+    /// It knows of a voter set, but its member list may be incomplete.
     Reaching,
+    /// Its member list reflects the cluster: see [`certainty`].
     Reached,
 }
 
@@ -199,9 +210,12 @@ impl Formation {
 
     /// Forgets the current cluster.
     pub(crate) fn reset(&mut self, now: Instant) {
-        (self.stage, self.may_start_alone) = (Stage::Asking, false);
-        (self.restarts, self.certainty) = Default::default();
-        (self.admitter, self.had_other_members) = (None, false);
+        self.stage = Stage::Asking;
+        self.may_start_alone = false;
+        self.restarts = Restarts::default();
+        self.certainty = Certainty::default();
+        self.admitter = None;
+        self.had_other_members = false;
         self.requests.reset(now);
     }
 
@@ -280,6 +294,7 @@ impl Formation {
             None if self.has_reached() => Stage::Reached,
             None => Stage::Reaching,
         };
+        // Only the first decision after a restart may resume a cluster of one without waiting.
         self.was_alone = false;
         let due = match self.stage {
             Stage::Discovering => Some(self.discovery_due),
@@ -398,9 +413,10 @@ impl Formation {
 
     /// The result of the last [`Self::assess`].
     pub(crate) fn uncertainty(&self) -> Option<Uncertainty> {
-        match self.has_reached() {
-            true => self.certainty.is_isolated.then_some(Uncertainty::Isolated),
-            false => Some(Uncertainty::NotReached),
+        if self.has_reached() {
+            self.certainty.is_isolated.then_some(Uncertainty::Isolated)
+        } else {
+            Some(Uncertainty::NotReached)
         }
     }
 

@@ -17,7 +17,7 @@ use crate::wire::message::{Claim, Contact, Intent, JoinRefused, Refusal, SeqNo};
 
 /// Maximum number of pending requests.
 pub(super) const PROPOSALS_MAX: usize = 64;
-/// Members that are met this soon after another are the same sign of a working network.
+/// Minimum interval at which newly met members restart the wait for the seeds.
 const SAME_MEETING: Duration = Duration::from_secs(1);
 
 /// Why a join request to a seed's address cannot be answered, as found by the driver.
@@ -43,7 +43,7 @@ pub(super) struct Requests {
     pub(super) faults: SeedFaults,
     /// When a new member last restarted the wait for the seeds.
     restarted: Option<Instant>,
-    /// Whether the member that a stranded node has asked is in no cluster any more.
+    /// Whether the node has asked its admitter for lack of a voter set, and the admitter has no cluster to offer.
     is_abandoned: bool,
 }
 
@@ -52,11 +52,11 @@ pub(super) struct Requests {
 pub(crate) enum Cause {
     /// Its own discovery named the seed.
     Listed,
-    /// The seed made contact first.
+    /// The seed contacted the local node first, and may have the higher rank.
     Yielded,
     /// It is the best of the singletons that discovery named.
     Chosen,
-    /// The seed left the cluster before the node got a voter set.
+    /// The seed admitted the local node earlier, but no voter set has arrived. It may have moved on since.
     NoVoterSet,
 }
 
@@ -75,7 +75,7 @@ impl Formation {
         self.on_seed(cx, target, Origin::Listed(0), may_ask);
     }
 
-    /// The same for a member that has left, and may have found the cluster.
+    /// Treats a member that has left as a seed, because it may have left for the cluster that both look for.
     pub(crate) fn on_left(&mut self, cx: &mut Context<'_>, member: Contact, may_ask: bool) {
         self.on_seed(cx, Target::Node(member), Origin::Called(cx.now), may_ask);
     }
@@ -92,6 +92,7 @@ impl Formation {
                 requests.seeds.on_met(target.address());
             }
         }
+        // With more seeds than pending requests, a silent seed must not keep the others from being asked.
         let has_had_turn =
             requests.seeds.is_silent(target.address()) && requests.seeds.has_backlog();
         if may_ask && !is_member && !has_had_turn {
@@ -131,17 +132,18 @@ impl Formation {
         is_asking(&self.requests.proposals, address)
     }
 
-    /// For a member without a voter set: asks the node that admitted it again, if that has gone. It has
-    /// probably moved to another cluster. Returns false if the node is alone and has nobody to ask.
+    /// For a member without a voter set: asks its *admitter*, the node that admitted it, again. If that node has
+    /// moved to another cluster, the grant leads there. Returns false if the local node is alone and has nobody
+    /// to ask.
     pub(crate) fn ask_admitter(&mut self, cx: &mut Context<'_>) -> bool {
         let is_alone = cx.roster.present() <= 1;
         if std::mem::take(&mut self.requests.is_abandoned) {
             self.admitter = None;
             return cx.roster.cluster_size() > 1;
         }
-        let gone = match &self.admitter {
+        let to_ask = match &self.admitter {
             Some(admitter) => Some(admitter.clone()),
-            // The node has restarted since.
+            // The admitter is not stored, so after a restart any stored peer has to do.
             None if is_alone => {
                 let stored = cx.roster.known_peers(cx.me);
                 let Some(entry) = cx.rng.choice(stored) else {
@@ -151,20 +153,20 @@ impl Formation {
             }
             None => None,
         };
-        if let Some(gone) = gone.filter(|it| !is_asking(&self.requests.proposals, it.address)) {
-            (self.requests).ask(cx, Target::Node(gone), Cause::NoVoterSet, Claim::New);
+        if let Some(peer) = to_ask.filter(|it| !is_asking(&self.requests.proposals, it.address)) {
+            (self.requests).ask(cx, Target::Node(peer), Cause::NoVoterSet, Claim::New);
         }
         true
     }
 
-    /// The admitter of a stranded node has no cluster to offer.
+    /// Records that the admitter has no cluster to offer.
     pub(crate) fn on_abandoned(&mut self) {
         self.requests.is_abandoned = true;
     }
 
-    /// Whether a stranded node stays, although its admitter admits it to a cluster of `size`. A admitter that
-    /// is alone has not moved, but lost its data. The members that were here first either have the voter
-    /// set, or follow the admitter first.
+    /// Whether a member without a voter set stays, although its admitter is now in another cluster, of `size`
+    /// members. An admitter that had peers and is now alone has not moved, but lost its data. Those peers either
+    /// have the voter set, or will follow the admitter before this node does.
     pub(crate) fn waits_for_admitter(&self, cx: &Context<'_>, size: u32) -> bool {
         size <= 1 && self.had_other_members && cx.roster.cluster_size() > 1
     }
@@ -239,8 +241,8 @@ impl Formation {
         self.requests.proposals.remove(&seq)
     }
 
-    /// Whether a new node passes over the offer of a cluster that has called it, because its own seeds may
-    /// yet answer. That cluster may only remember the previous use of the host.
+    /// Whether a new node ignores the grant of a cluster that contacted it first, because its own seeds may yet
+    /// answer. That cluster may only remember a previous use of the host.
     pub(crate) fn prefers_own_seeds(&self, cx: &Context<'_>, asked: Proposal) -> bool {
         let seeds = &self.requests.seeds;
         cx.local.is_forming()
@@ -248,21 +250,23 @@ impl Formation {
             && (cx.now < self.discovery_due || seeds.may_answer_soon(cx))
     }
 
-    /// A seed has answered, and neither side has moved yet.
+    /// Records a seed that is in another cluster, to which the local node does not move. If that lasts, it is
+    /// reported as a hazard.
     pub(crate) fn on_apart(&mut self, cx: &Context<'_>, seed: &Contact, asked: Proposal) {
         if asked.cause == Cause::Listed {
             self.requests.faults.on_foreign_seed(cx.now, seed);
         }
     }
 
-    /// A node has asked to join. If it is new, it is in no other cluster, although it may not have come yet.
+    /// Handles a node's join request. A new node is in no other cluster, so it stops counting as a foreign seed.
     pub(crate) fn on_applicant(&mut self, applicant: &Contact, side: Side) {
         if side.rank == Rank::New {
             self.requests.faults.forget_foreign_seed(&applicant.name);
         }
     }
 
-    /// A seed is in the local cluster. It `is_met` unless the node is too busy to use its grant.
+    /// Records a seed that is in the local cluster. `is_met` is false if a join or leave keeps the node from
+    /// using the grant, so that the seed has to be asked again.
     pub(crate) fn on_own_seed(&mut self, asked: Proposal, is_met: bool) {
         if is_met {
             self.requests.seeds.on_met(asked.address);
@@ -316,7 +320,8 @@ impl Requests {
 }
 
 impl Cause {
-    /// Without discovery, a node moves only if it is stranded, or has yielded and no command has placed it.
+    /// Whether a request with this cause may move the node. Without discovery, a node moves only if it lacks a
+    /// voter set, or if it was contacted and no operator has decided where it belongs.
     pub(crate) fn may_move(self, cx: &Context<'_>) -> bool {
         let is_placed = cx.local.is_withdrawn() || cx.local.has_joined_by_command();
         match self {

@@ -42,7 +42,7 @@ use crate::wire::message::{Contact, Refusal};
 
 /// Maximum number of seeds that are tracked. Further ones are asked but not awaited.
 const SEEDS_MAX: usize = 4096;
-/// How long a call or a refusal counts, unless it is repeated.
+/// How long a refusal, or a contact from an unlisted node, counts unless it is repeated.
 const REMEMBERED_FOR: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
@@ -50,7 +50,7 @@ pub(super) struct Seeds {
     seeds: BTreeMap<SocketAddr, Seed>,
     /// How many more seeds do not resolve, and since when they count as silent.
     unresolved: Option<(usize, Instant)>,
-    /// One of them may be running.
+    /// Whether one of the unresolved seeds may be running.
     has_silent_lookup: bool,
     /// Discovery has named a seed again that it had omitted.
     is_partial: bool,
@@ -90,7 +90,7 @@ enum State {
 }
 
 impl Seeds {
-    /// The seeds that hold the node back the longest.
+    /// The seeds to name as the reason for the wait: those that are awaited without a limit, if there are any.
     pub(super) fn unmet(&self) -> Vec<SocketAddr> {
         let unmet = self.current().filter(|(_, it)| it.state != State::Met);
         if self.has_unheard() {
@@ -118,6 +118,7 @@ impl Seeds {
         (self.seeds.iter()).filter(|(_, it)| !it.is_unlisted(self.is_partial))
     }
 
+    /// Whether the seed counts only because it contacted the local node.
     pub(super) fn is_caller(&self, address: SocketAddr) -> bool {
         self.seeds.get(&address).is_some_and(Seed::is_caller)
     }
@@ -134,6 +135,7 @@ impl Seeds {
         let open = || self.states().filter(|state| state.is_open(cx));
         let is_awaited = |state| match state {
             State::Silent(since) => cx.now < since + short_wait(cx),
+            // One seed with other credentials is probably a mistake in the list. It counts only as a rival below.
             State::Untrusted(_) => false,
             _ => true,
         };
@@ -191,6 +193,7 @@ impl Seeds {
                 state: State::Unasked,
             });
             let is_named = matches!(origin, Origin::Listed(_));
+            // The seed was missing from a pass and is back, so this source's omissions prove little.
             self.is_partial |= is_named && matches!(seed.origin, Origin::Listed(2..));
             if is_named || seed.is_caller() || seed.is_unlisted(self.is_partial) {
                 seed.origin = origin;
@@ -242,8 +245,10 @@ impl Seeds {
 
     pub(super) fn on_refused(&mut self, now: Instant, address: SocketAddr, refusal: &Refusal) {
         match refusal {
+            // Such a seed has no cluster for this node, and need not be awaited.
             Refusal::ClusterName { .. } | Refusal::Withdrawn => self.remove(address),
             Refusal::Busy | Refusal::WrongDirection => self.reopen(address),
+            // A cluster runs there, so this node must not form a second one.
             _ => self.set(address, State::Refused(now)),
         }
     }
@@ -293,8 +298,7 @@ impl Seeds {
         });
         let seeds = self.current().map(|(_, seed)| seed);
         let silent = seeds.filter(|it| !it.state.is_answer());
-        let open = silent.filter(|seed| seed.state.is_open(cx));
-        let mut open = Vec::from_iter(open);
+        let mut open: Vec<_> = silent.filter(|seed| seed.state.is_open(cx)).collect();
         if self.has_backlog() {
             cx.rng.shuffle(&mut open);
             open.sort_by_key(|seed| seed.state != State::Unasked);

@@ -24,32 +24,35 @@ pub(crate) struct Applicant {
 pub(super) struct Conditions {
     /// A local join or leave has to finish first.
     pub(super) busy: bool,
-    /// The local node is the one to move, or to decide on that.
+    /// The local node will ask to join the applicant's cluster instead.
     pub(super) yields: bool,
     /// The local node is down, and the applicant is not a voter that could restore quorum.
     pub(super) closed: bool,
 }
 
 impl Applicant {
-    /// Whether it is looking for its own cluster, which is not the local one.
-    pub(crate) fn has_lost_its_way(&self, cx: &Context<'_>) -> bool {
+    /// Whether the applicant is reconnecting to its own cluster, which is not the local one.
+    pub(crate) fn is_looking_for_other_cluster(&self, cx: &Context<'_>) -> bool {
         self.request.intent == Intent::Return && self.is_foreign(cx)
     }
 
-    /// Whether it is in another cluster. What the local one knows of its name is then about another node.
+    /// Whether the applicant is in another cluster. Local records of its name then concern another node.
     pub(super) fn is_foreign(&self, cx: &Context<'_>) -> bool {
-        let is_no_stranger =
+        // If no identity settles it, an applicant without a cluster of its own counts as local, and so does a
+        // current or former member.
+        let seems_local =
             || self.request.side.rank < Rank::Young || side::is_known(cx, self.contact.id());
-        !side::is_local(cx, self.request.cluster, self.request.side).unwrap_or_else(is_no_stranger)
+        !side::is_local(cx, self.request.cluster, self.request.side).unwrap_or_else(seems_local)
     }
 
+    /// Whether the request is an explicit join that may take the applicant out of another cluster.
     pub(super) fn is_moving_by_command(&self, cx: &Context<'_>) -> bool {
         self.request.intent == Intent::Explicit
             && side::is_local(cx, self.request.cluster, self.request.side) != Some(true)
     }
 
-    /// The order in which nodes that join each other stay where they are.
-    pub(super) fn goes_first(&self, cx: &Context<'_>) -> bool {
+    /// Breaks the tie between nodes that join each other: the one with priority stays where it is.
+    pub(super) fn has_priority(&self, cx: &Context<'_>) -> bool {
         (self.request.cluster, self.contact.id()) < (cx.local.cluster(), cx.me)
     }
 
@@ -62,7 +65,8 @@ impl Applicant {
         let latest = listed.or(stored).map(|life| life.admission);
         let address = cx.roster.contact(id).map(|it| it.address);
         let is_new = self.request.side.rank == Rank::New;
-        // It has met only other new nodes, so a cluster that has voted knows an earlier holder of the name.
+        // A new applicant has met only other new nodes. A cluster that has voted cannot have removed it, so its
+        // tombstone is that of an earlier node with the name.
         if is_new && cx.local.identity().is_some() {
             return None;
         }
@@ -91,6 +95,7 @@ impl Applicant {
             let members_max = u32::try_from(cx.config.members_max).unwrap_or(u32::MAX);
             return Some(Refusal::Full { members_max });
         }
+        // A new member would serve on a side that the split-brain policy has stopped.
         if is_unknown && local.closed && !self.is_returning(cx) {
             return Some(Refusal::Down);
         }
@@ -98,7 +103,8 @@ impl Applicant {
             // Only an explicit join readmits a removed node.
             let removed = match request.intent {
                 Intent::Explicit => None,
-                // A node that has just met the cluster cannot tell its own removal from a predecessor's.
+                // The tombstone names this very process, so it counts even if the applicant, which may have just
+                // met the cluster, does not claim to have been a member.
                 _ if cx.roster.has_removed(&request.profile) => {
                     cx.roster.ended(id, request.profile.life.admission)
                 }
@@ -108,6 +114,7 @@ impl Applicant {
             return refusal.or(local.yields.then_some(Refusal::WrongDirection));
         }
         match request.intent {
+            // The discovery of other nodes must not undo a leave or a removal.
             Intent::Discovered if cx.local.is_withdrawn() => Some(Refusal::Withdrawn),
             _ => local.yields.then_some(Refusal::WrongDirection),
         }
@@ -173,12 +180,15 @@ impl Applicant {
         let is_same =
             |member: &Member| member.is_present() && member.profile.instance == profile.instance;
         let admission = if cx.roster.member(id).is_some_and(is_same) {
+            // A listed process has repeated its request.
             highest
         } else if self.is_returning(cx)
             && cx.roster.tombstone(id).is_none_or(|removed| own > removed)
         {
+            // A member returns after a restart or a partition, and stays the same member.
             own.max(highest)
         } else {
+            // A new member has to outrank every record of its name, including a tombstone.
             own.max(Admission(highest.0.saturating_add(1)))
         };
         let granted = Message::JoinGranted(Box::new(JoinGranted {

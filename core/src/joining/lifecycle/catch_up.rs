@@ -47,7 +47,9 @@ pub(super) struct CatchUp {
     synced: Instant,
     added: usize,
     began: Instant,
+    /// When the last member was added.
     learned: Instant,
+    /// The current backoff between syncs.
     delay: Duration,
     /// The deadline of an explicit join.
     deadline: Option<Instant>,
@@ -146,10 +148,8 @@ impl CatchUp {
 
     /// Whether the local list equals the seed's, with or without the local node.
     fn has_reached_goal(&self, cx: &Context<'_>) -> bool {
-        let (ours, own) = (
-            cx.roster.fingerprint(),
-            Standing::alive(cx.local.life()).digest(cx.me),
-        );
+        let ours = cx.roster.fingerprint();
+        let own = Standing::alive(cx.local.life()).digest(cx.me);
         self.has_all || ours.without(own) == self.goal || ours == self.goal
     }
 
@@ -170,12 +170,15 @@ impl CatchUp {
         };
         cx.timers.set(Timer::Join, next);
         let is_small = self.goal_size <= cx.config.join_members_max * SEED_GRANTS_MAX;
-        let sources = match is_small && self.syncs == 1 {
-            true => &[],
-            false => peers.unwrap_or(&self.sources),
+        // Without sources, the sync goes to the seed.
+        let sources = if is_small && self.syncs == 1 {
+            &[]
+        } else {
+            peers.unwrap_or(&self.sources)
         };
         let index = (self.syncs - 1) / SYNCS_PER_SOURCE % sources.len().max(1);
-        (self.synced, self.added) = (cx.now, 0);
+        self.synced = cx.now;
+        self.added = 0;
         sources.get(index).copied().unwrap_or(self.seed.id())
     }
 
@@ -191,7 +194,8 @@ impl CatchUp {
         }
     }
 
-    /// `joined` is `None` if the list is not complete.
+    /// Resumes the application, and reports the result of an explicit join. `joined` is the effect on the keys,
+    /// or `None` if the list is not complete.
     pub(super) fn finish(&self, cx: &mut Context<'_>, joined: Option<Keys>) {
         cx.timers.stop(Timer::Join);
         self.resume(cx);

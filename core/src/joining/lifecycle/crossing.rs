@@ -1,10 +1,10 @@
-//! Keeps two nodes that join each other from both waiting.
+//! Prevents a deadlock when two explicit joins cross: A joins B while B joins A.
 //!
-//! A joining node that admits its own target gives up its request, and waits for that target to come. If the
-//! target then decides to stay, it has to say so. It answers the abandoned request with [`Refusal::Busy`],
-//! after which nodes of every release ask again. One that has already moved on ignores that answer.
+//! When A grants B's request, it abandons its own and waits for B to arrive. B may instead decide to stay and
+//! add A, and then both would wait. B therefore answers A's abandoned request a second time, with
+//! [`Refusal::Busy`], which makes A ask again. If A's join has ended meanwhile, it ignores that answer.
 //!
-//! The request may arrive before the decision or after it, so both are remembered.
+//! A's request may reach B before B's decision or after it, so B remembers whichever comes first.
 
 use std::collections::VecDeque;
 
@@ -22,12 +22,12 @@ const REQUESTS_MAX: usize = 64;
 pub(super) struct Crossings {
     /// The latest explicit request of each node that has not arrived yet, and when it was answered.
     requests: VecDeque<(NodeId, SeqNo, Instant)>,
-    /// The last node whose grant was left unused before any request of its own was seen.
+    /// The last target that the local node decided not to move to, before any request of that target arrived.
     unused_grant: Option<NodeId>,
 }
 
 impl Crossings {
-    /// A request was granted or refused.
+    /// Records a request that the local node has granted or refused.
     pub(super) fn on_answered(&mut self, cx: &mut Context<'_>, applicant: &Applicant) {
         let (contact, request) = (&applicant.contact, &applicant.request);
         if !applicant.is_moving_by_command(cx) {

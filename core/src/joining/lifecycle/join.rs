@@ -4,8 +4,9 @@
 //! its move, the joiner therefore asks such a seed again. That grant confirms the join, or leads to the
 //! seed's new cluster.
 //!
-//! A member may [decide](crate::joining::meeting) to add its target instead of moving. A target that accepts is
-//! awaited beyond the deadline while it prepares, because it will come whether or not the join has failed.
+//! A member may [decide](crate::joining::meeting) to stay, and to invite its target instead: see
+//! `phases/inviting.rs`. The deadline is extended while a target that has accepted stops its application, because
+//! that target will arrive even if the join reports a failure.
 
 use std::time::Duration;
 
@@ -45,20 +46,22 @@ pub(super) struct Joining {
     /// The incarnation with which the node has entered the target's cluster, if it has.
     entered: Option<Incarnation>,
     reversal: Reversal,
-    /// Until when the deadline may be put off, once the target has accepted an invitation.
+    /// The limit for extensions of the deadline, once the target has accepted an invitation.
     preparation_deadline: Option<Instant>,
 }
 
 /// How far the node has come in adding its target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reversal {
+    /// The local node still expects to be the one that moves.
     None,
     /// The pending request is an invitation.
     Invited,
-    /// The target asks for admission.
+    /// The target has accepted the invitation, and is sending a join request of its own.
     Accepted,
-    /// The target runs a join of its own.
+    /// The target runs an explicit join to the local node, and needs no invitation.
     Crossed,
+    /// The target will not move. The join fails if the next grant leads to the same decision.
     Declined,
 }
 
@@ -92,7 +95,8 @@ impl Joining {
         self.entered.is_some()
     }
 
-    /// Returns whether the seed lists the node. From then on, it hands its voter set over if it moves.
+    /// Handles a grant that answers [`Self::confirm`], and schedules another request. Returns whether the seed
+    /// lists the node. From then on, the seed hands its voter set over to the node before it moves.
     pub(super) fn on_confirmation(&self, cx: &mut Context<'_>, granted: &JoinGranted) -> bool {
         cx.timers
             .set(Timer::Join, self.deadline.min(cx.now + UNLISTED_DELAY));
@@ -122,7 +126,7 @@ impl Joining {
     /// Whether the two nodes are joining each other and the local one has to move. The cluster with
     /// the lower id stays, or else the node with the lower id.
     pub(super) fn yields_to(&self, cx: &Context<'_>, applicant: &Applicant) -> bool {
-        self.would_swap(cx, applicant) && !self.is_staying() && applicant.goes_first(cx)
+        self.would_swap(cx, applicant) && !self.is_staying() && applicant.has_priority(cx)
     }
 
     /// A node that admits its own target stays. The target may have granted this join before it began its
@@ -166,9 +170,12 @@ impl Joining {
         to: &Target,
         cause: &str,
     ) -> Result<(), JoinError> {
+        // If the target is coming here instead, the local request no longer matters.
         if self.target != *to || self.awaited.is_some() {
             return Ok(());
         }
+        // A timeout may mean a busy seed, and is retried while there is time. A quick failure means that nothing
+        // listens there, which the operator should learn at once.
         let timed_out = cx.now.since(self.sent) >= TIMED_OUT_AFTER;
         let has_time = timed_out && cx.now + RETRY_TIME_MIN <= self.deadline;
         if !has_time && self.attempts >= ATTEMPTS_MAX {
@@ -192,9 +199,11 @@ impl Joining {
         refusal: &Refusal,
     ) -> Result<(), JoinError> {
         match refusal {
+            // The two joins have crossed, and the target is the one to move.
             Refusal::WrongDirection => self.awaited = Some(from.id()),
             Refusal::Busy => {
                 self.busy = Some(from.name.clone());
+                // A target that has accepted an invitation is busy because it is preparing to come.
                 if let Some(preparation_deadline) = self.preparation_deadline {
                     self.deadline = self
                         .deadline
@@ -252,13 +261,14 @@ impl Joining {
         self.reversal == Reversal::Declined
     }
 
-    /// Returns false if the refusal means the same as for any other request.
+    /// Handles a refusal while the join is reversed. Returns false if it means the same as for any request.
     pub(super) fn on_invitation_refused(
         &mut self,
         cx: &mut Context<'_>,
         refusal: &Refusal,
     ) -> bool {
         match (self.reversal, refusal) {
+            // The target yields, which is how it accepts.
             (Reversal::Invited, Refusal::WrongDirection) => {
                 self.reversal = Reversal::Accepted;
                 self.preparation_deadline
@@ -288,7 +298,8 @@ impl Joining {
         !matches!(self.reversal, Reversal::None | Reversal::Declined)
     }
 
-    /// Waits for as long as the target may hold a grant, but leaves time to ask it again.
+    /// Gives the target the time for which it may put off using a grant, but at most half of what remains, so
+    /// that it can be asked again.
     fn limit_wait(&self, cx: &mut Context<'_>) {
         let wait = cx.config.suspicion_min.min(self.deadline.since(cx.now) / 2);
         cx.timers.set(Timer::Join, cx.now + wait);

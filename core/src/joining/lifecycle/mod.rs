@@ -8,8 +8,12 @@
 //!   Idle ─ leave ─▶ PreparingLeave ─ prepared ─▶ Leaving ─▶ Idle, alone
 //! ```
 //!
+//! `Joining` is the phase of an explicit join. [Formation](super::formation) sends the requests of discovery while
+//! the phase is `Idle`, so an automatic join begins at its grant. A grant for the local cluster needs no
+//! preparation, and leads straight to `CatchingUp`.
+//!
 //! The transitions are in [`phases`]. [`join`], [`catch_up`] and [`leave`] hold the state of each phase, and
-//! [`admit`] judges the request of another node.
+//! [`admit`] decides on the request of another node.
 //!
 //! Invariants:
 //!
@@ -48,8 +52,8 @@ pub(crate) struct MembershipLifecycle {
     phase: Phase,
     name_checks: NameChecks,
     crossings: Crossings,
-    /// What the explicit join has done so far. It outlasts a phase, because a join starts over if its
-    /// seed moves.
+    /// The strongest effect that the explicit join has had on the keys, for its result. It outlasts a phase,
+    /// because a join starts over if its seed moves.
     keys: Keys,
 }
 
@@ -57,10 +61,15 @@ pub(crate) struct MembershipLifecycle {
 enum Phase {
     #[default]
     Idle,
+    /// An explicit join waits for its answer, or for its target to arrive.
     Joining(Joining),
+    /// The node will move on this grant, once the application has stopped and the voters have let it go.
     PreparingJoin(Box<Grant>),
+    /// The node is a member, and fetches the rest of the member list.
     CatchingUp(Box<CatchUp>),
+    /// The node will leave once the application has stopped.
     PreparingLeave,
+    /// The leave message waits for its acks.
     Leaving(Leaving),
 }
 
@@ -140,8 +149,8 @@ impl MembershipLifecycle {
     }
 }
 
-/// Whether the local node and `id` are on different sides of a partition, which only an operator
-/// may merge. New nodes are no side.
+/// Whether the local node and `id` are on different sides of a partition that only an operator may heal,
+/// because autoheal is off. New nodes have no cluster that could be partitioned.
 fn stays_apart(cx: &Context<'_>, id: NodeId) -> bool {
     let is_apart =
         cx.roster.present() > 1 && !cx.roster.is_present(id) && !cx.roster.is_awaited(id);

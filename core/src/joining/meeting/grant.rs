@@ -18,7 +18,7 @@ pub(crate) struct Grant {
     pub(crate) fingerprint: Fingerprint,
     /// The deadline of an explicit join.
     pub(crate) deadline: Option<Instant>,
-    /// Set by the decision to follow it.
+    /// What becomes of the local keys. It is set when the node decides to use the grant.
     pub(crate) keys: Keys,
 }
 

@@ -9,7 +9,8 @@ use crate::model::name::NodeId;
 use crate::wire::message::{Contact, Intent, JoinRequest, Refusal};
 
 impl MembershipLifecycle {
-    /// Returns the applicant if it is to be answered now. `closed`: see [`Conditions::closed`].
+    /// Returns the applicant if the engine is to answer it now, normally with a grant. Otherwise the request was
+    /// refused or dropped, or waits for a name check. `closed`: see [`Conditions::closed`].
     pub(crate) fn on_join_request(
         &mut self,
         cx: &mut Context<'_>,
@@ -18,6 +19,7 @@ impl MembershipLifecycle {
         request: JoinRequest,
         closed: bool,
     ) -> Option<Applicant> {
+        // The transport has authenticated `from`, and a node may ask only for itself.
         if request.profile.name != from.name {
             cx.stats.ignored_messages += 1;
             return None;
@@ -27,7 +29,8 @@ impl MembershipLifecycle {
             request,
         };
         let applicant = self.screen(cx, formation, applicant, closed)?;
-        if applicant.has_lost_its_way(cx) {
+        // The engine tells it that this is the wrong cluster, so its name needs no check.
+        if applicant.is_looking_for_other_cluster(cx) {
             return Some(applicant);
         }
         if applicant.is_on_other_side(cx) {
@@ -69,6 +72,7 @@ impl MembershipLifecycle {
         closed: bool,
     ) -> Option<Applicant> {
         let (contact, request) = (&applicant.contact, &applicant.request);
+        // Whether a local join or leave makes the applicant wait, or makes the local node the one to move.
         let (busy, yields) = match &self.phase {
             Phase::Idle | Phase::CatchingUp(_) => (false, false),
             // The node may still have to follow its own seed, and would leave the applicant behind.
@@ -77,20 +81,24 @@ impl MembershipLifecycle {
                 false,
             ),
             Phase::Joining(joining) => {
-                // When nodes join each other in a cycle, the first in their order admits its applicant.
+                // Nodes may join each other in a cycle, and would only trade clusters if all granted at once. An
+                // applicant with priority therefore waits until the local join has ended. The node with the highest
+                // priority has no such applicant and grants, so the cycle cannot deadlock.
                 let yields = joining.yields_to(cx, &applicant);
                 let may_move = applicant.is_foreign(cx) || applicant.is_moving_by_command(cx);
-                let is_first = may_move && applicant.goes_first(cx);
-                (is_first && !yields && joining.awaited().is_none(), yields)
+                let must_wait = may_move && applicant.has_priority(cx);
+                (must_wait && !yields && joining.awaited().is_none(), yields)
             }
             Phase::PreparingJoin(_) | Phase::PreparingLeave | Phase::Leaving(_) => (true, false),
         };
         let asks_back =
             request.intent == Intent::Discovered && meeting::yields_to(cx, contact, request);
         let yields = match request.intent {
-            // A refusal would promise that the node comes, but its keys may hold it.
+            // `WrongDirection` promises that this node will come, but its keys may keep it where it is. A node with
+            // keys therefore grants the request, and asks back as well.
             Intent::Discovered => asks_back && (cx.local.is_forming() || !side::has_keys(cx)),
             Intent::Explicit => yields,
+            // The applicant only wants its own cluster back, and offers none to move to.
             Intent::Return => false,
         };
         let Some(refusal) = applicant.refusal(

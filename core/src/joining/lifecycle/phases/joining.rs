@@ -27,6 +27,7 @@ impl MembershipLifecycle {
         if is_member(cx, &target) {
             return Err(JoinError::AlreadyInCluster);
         }
+        // Only an automatic catch-up can be in progress here, and the command takes its place.
         self.end_catch_up(cx, true);
         self.phase = Phase::Joining(Joining::begin(cx, target, deadline));
         self.keys = Keys::Kept;
@@ -59,6 +60,7 @@ impl MembershipLifecycle {
     pub(super) fn end_join(&mut self, cx: &mut Context<'_>, mut result: Result<(), JoinError>) {
         if let Phase::Joining(joining) = std::mem::take(&mut self.phase) {
             cx.requests.close(joining.seq());
+            // Any other error would tell the caller that the node is still in its former cluster.
             if joining.has_moved() {
                 result = result.map_err(|_| JoinError::Incomplete(cx.config.join_timeout));
             }
@@ -98,6 +100,8 @@ impl MembershipLifecycle {
             joining.on_declined(cx);
             return None;
         }
+        // The node has moved and asked its seed again. If the seed is still in that cluster, the grant only tells
+        // whether it lists the node yet. Otherwise the node follows it, as on a first grant.
         if let Phase::Joining(joining) = &self.phase
             && joining.seq() == message.seq
             && joining.has_moved()
@@ -131,8 +135,8 @@ impl MembershipLifecycle {
         cx.signal(Signal::Prepare(Change::Join));
     }
 
-    /// Whether a refusal of an automatic rejoin says that the local node was removed. A node that was
-    /// itself removed here has no say: it is on a side that removed this one.
+    /// Whether the refusal of an automatic join says that the local node was removed. A sender that has a
+    /// tombstone here is not believed: two sides have then removed each other, and each would evict the other.
     pub(crate) fn is_removal(
         &self,
         cx: &mut Context<'_>,
@@ -163,6 +167,7 @@ impl MembershipLifecycle {
         if explicit {
             self.step_join(cx, |joining, cx| joining.on_refused(cx, from, &refusal));
         }
+        // Discovery meets ordinary refusals all the time, and they would flood the log.
         if explicit || !refusal.is_ordinary() {
             let (peer, by_us) = (from.clone(), false);
             cx.signal(Signal::Refused {
@@ -179,9 +184,10 @@ impl MembershipLifecycle {
             self.step_join(cx, Joining::on_timer);
             return false;
         };
-        let outcome = catch_up.outcome(cx);
-        outcome
-            .map(|complete| self.end_catch_up(cx, complete))
-            .is_none()
+        let Some(complete) = catch_up.outcome(cx) else {
+            return true;
+        };
+        self.end_catch_up(cx, complete);
+        false
     }
 }

@@ -1,11 +1,22 @@
-//! The local node's tags, by source: the plain ones, and those of each holder.
+//! The local node's tags by their source, and the one map that is gossiped.
 //!
-//! Three invariants hold. The plain tags and the tags of all holders, active or not, together fit the size
-//! limit. No key is both plain and held. Holders that share a key agree on its value, unless the values
-//! are [ports](crate::ports), each of which then reserves a key of its own. So activating or dropping a
-//! holder cannot fail.
+//! | Source | Example | Is published |
+//! |---|---|---|
+//! | *Plain* tags, which are configured or set | `zone=a` | Always |
+//! | *Held* tags. Each *holder*, such as a [`HeldTags`](crate::HeldTags) guard, has a set | `http_port=8080` | While the holder is active and the node serves |
+//! | *Scopes*, which are derived: each names the [ports](crate::ports) that a held tag applies to | `http_port[canary]=8081` | With the held tags, if there is room |
 //!
-//! Scopes reserve nothing. They take the keys and the bytes that the user's tags leave free.
+//! Two holders may declare different ports of one service. The older one then keeps the key, and the other is
+//! published under an *instance key*: `http_port=8080` and `http_port.8081=8081`.
+//!
+//! A holder reserves its keys and bytes even while it is inactive, so that activating or dropping it cannot fail.
+//! Every edit therefore checks these invariants:
+//!
+//! 1. The plain tags and the tags of all holders together fit the size limit.
+//! 2. No key is both plain and held.
+//! 3. Holders that share a key agree on its value, unless the values are ports.
+//!
+//! Scopes reserve nothing. They take the keys and the bytes that the other tags leave free.
 
 use std::collections::BTreeMap;
 
@@ -25,16 +36,18 @@ pub(super) struct HolderId(u64);
 #[derive(Clone, Debug, Default)]
 pub(super) struct Table {
     plain: Tags,
-    /// Changes to `plain` that wait for the disk. The invariant holds with and without them.
+    /// Changes to `plain` that are being written to disk. The write may fail, so the invariants hold both with
+    /// and without them.
     pending: Changes,
     holders: BTreeMap<HolderId, Holder>,
     last_id: HolderId,
+    /// The node is shutting down.
     is_draining: bool,
     /// The node is in maintenance.
     is_suspended: bool,
     /// The node has not been ready yet.
     is_early: bool,
-    /// Set while changes are batched.
+    /// Set while several changes are collected, so that peers see them as one update.
     batch: Option<Batch>,
 }
 
@@ -72,9 +85,8 @@ impl Table {
         self.with_scopes().1
     }
 
-    /// Adds the scopes within a service first, because its name alone cannot tell those instances apart.
-    /// Shorter ones come first, so that most fit. Each corrects the answers for its own tag, whichever others
-    /// are missing.
+    /// The tags to gossip, and the keys of the scopes that were left out. A scope is useful even if others are
+    /// missing, so as many are added as fit.
     fn with_scopes(&self) -> (Tags, Vec<String>) {
         let plain = self.batch.as_ref().map_or(&self.plain, |it| &it.plain);
         let mut tags: Tags = plain.clone().into_iter().chain(self.held()).collect();
@@ -84,21 +96,25 @@ impl Table {
             None => self.active_scopes(),
         };
         let mut scopes: Vec<_> = scopes.into_iter().collect();
+        // Scopes of one service come before those of all services, because only they tell apart instances with
+        // the same service name. Shorter ones come first, so that most fit.
         scopes.sort_by_key(|(key, ports)| (is_general(key), tag_bytes((key, ports))));
-        let (mut bytes, mut left_out) = (tags.iter().map(tag_bytes).sum::<usize>(), Vec::new());
+        let mut bytes: usize = tags.iter().map(tag_bytes).sum();
+        let mut left_out = Vec::new();
         for (key, ports) in scopes {
             let with_scope = bytes + tag_bytes((&key, &ports));
             if !tags.contains_key(&key) && with_scope <= TAGS_BYTES_MAX {
                 bytes = with_scope;
                 tags.insert(key, ports);
             } else if tags.get(&key) != Some(&ports) {
+                // A scope that the user has set to the same value is not missing.
                 left_out.push(key);
             }
         }
         (tags, left_out)
     }
 
-    /// The tags of the active holders.
+    /// The held tags to publish: those of the active holders, unless the node does not serve.
     pub(super) fn held(&self) -> Tags {
         match &self.batch {
             _ if self.is_withholding() => Tags::new(),
@@ -133,6 +149,7 @@ impl Table {
         self.is_early
     }
 
+    /// Whether held tags are kept back, so that lookups do not send clients to a node that does not serve.
     fn is_withholding(&self) -> bool {
         self.is_draining || self.is_suspended || self.is_early
     }
@@ -219,7 +236,8 @@ impl Table {
         self.is_draining = true;
     }
 
-    /// Of several ports under one key, that of the oldest active holder keeps the key.
+    /// The tags of the active holders. Of several ports under one key, that of the oldest holder keeps the key,
+    /// and the others get their instance keys.
     fn active(&self) -> Tags {
         let mut tags = Tags::new();
         let active = self.holders.values().filter(|holder| holder.is_active);
@@ -237,16 +255,19 @@ impl Table {
         scopes(&self.plain, &holders)
     }
 
-    /// The tags of all holders, each with the key that it has at most: that of a further instance if
-    /// the holders have several ports under its key.
+    /// Each tag of each holder, active or not, as its key, the key to reserve for it, and its value.
+    ///
+    /// The two keys differ if holders have several ports under one key. Which port keeps that key depends on
+    /// which holders are active, so each reserves its instance key, which is the longer one.
     fn reserved(&self) -> impl Iterator<Item = (&String, String, &String)> {
         let all = || self.holders.values().flat_map(|holder| &holder.tags);
         all().map(move |(key, value)| {
             let others = || all().filter(|it| it.0 == key && it.1 != value);
             let is_port = |(key, value): (&String, &String)| instance_key(key, value).is_some();
-            let own = instance_key(key, value);
-            let own = own.filter(|_| others().next().is_some() && others().all(is_port));
-            (key, own.unwrap_or_else(|| key.clone()), value)
+            // If one of the values is no port, all reserve the same key, and `check_with` finds the conflict.
+            let reserved = instance_key(key, value)
+                .filter(|_| others().next().is_some() && others().all(is_port));
+            (key, reserved.unwrap_or_else(|| key.clone()), value)
         })
     }
 
@@ -254,6 +275,7 @@ impl Table {
         self.reserved().any(|it| it.0 == key || it.1 == key)
     }
 
+    /// Applies `edit` if the invariants hold afterwards.
     fn edit(&mut self, edit: impl FnOnce(&mut Self)) -> Result<(), ServiceError> {
         let mut next = self.clone();
         edit(&mut next);
@@ -263,14 +285,22 @@ impl Table {
         Ok(())
     }
 
+    /// Checks the invariants for the holders together with these plain tags.
     fn check_with(&self, mut plain: Tags) -> Result<(), ServiceError> {
         let mut held = Tags::new();
-        for (key, own, value) in self.reserved() {
-            if let Some(set) = [key, &own].into_iter().find(|it| plain.contains_key(*it)) {
+        for (key, reserved, value) in self.reserved() {
+            if let Some(set) = [key, &reserved]
+                .into_iter()
+                .find(|it| plain.contains_key(*it))
+            {
                 return Err(ServiceError::TagSet(set.clone()));
             }
-            if held.entry(own.clone()).or_insert_with(|| value.clone()) != value {
-                return Err(ServiceError::TagHeld(own));
+            if held
+                .entry(reserved.clone())
+                .or_insert_with(|| value.clone())
+                != value
+            {
+                return Err(ServiceError::TagHeld(reserved));
             }
         }
         plain.extend(held);
@@ -281,10 +311,10 @@ impl Table {
 pub(super) fn check_keys<'a>(
     mut keys: impl Iterator<Item = &'a String>,
 ) -> Result<(), ServiceError> {
-    match keys.any(|key| key.is_empty() || key.contains('=')) {
-        true => Err(ServiceError::InvalidTag),
-        false => Ok(()),
+    if keys.any(|key| key.is_empty() || key.contains('=')) {
+        return Err(ServiceError::InvalidTag);
     }
+    Ok(())
 }
 
 pub(super) fn check_size(tags: &Tags) -> Result<(), Rejected> {
