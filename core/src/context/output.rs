@@ -14,7 +14,7 @@ use crate::model::config::SplitBrain;
 use crate::model::member::{Life, Profile};
 use crate::model::name::{NodeId, NodeName};
 use crate::model::time::Instant;
-use crate::voting::{Elections, VotePacket};
+use crate::voting::{Elections, Removal, VotePacket};
 use crate::wire::marker::MarkerPacket;
 pub use crate::wire::message::{Class, Target};
 use crate::wire::message::{Contact, Packet, Refusal};
@@ -217,6 +217,9 @@ pub enum Signal {
     /// The leave started by [`Engine::leave`](crate::Engine::leave) has ended. The leave messages
     /// were acknowledged, or the wait timed out.
     LeaveEnded,
+    /// The removal of this member, which [`Engine::remove`](crate::Engine::remove) left pending, has ended as
+    /// [`Removal::Done`] or [`Removal::Unconfirmed`]. One signal answers all pending commands for the member.
+    RemovalEnded(NodeId, Removal),
     /// This node's membership changed. Store it for the next start.
     Membership(Membership),
     /// The application must stop serving (`true`) or may resume (`false`). See [`Event::Downed`].

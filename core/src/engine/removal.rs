@@ -1,10 +1,15 @@
-//! `force-leave`: removing another member.
+//! `force-leave`: removing other members.
+//!
+//! A removal is a tombstone, which its member cannot refute. If both sides of a partition removed each
+//! other, each would gain quorum. So a node needs quorum to remove a member, and proves it with a vote
+//! before it announces the tombstone. Only an operator can waive that.
 
 use super::Engine;
 use super::merge::Gossip;
 use crate::context::decision_log::What;
-use crate::context::output::{Class, ForceLeaveError};
-use crate::model::member::{Admission, Life};
+use crate::context::output::{Class, ForceLeaveError, Signal};
+use crate::members::absentees::Absentees;
+use crate::model::member::Life;
 use crate::model::name::{NodeId, NodeName};
 use crate::model::time::Instant;
 use crate::voting::{Removal, VotingState};
@@ -15,68 +20,44 @@ use crate::wire::message::{Message, Rumor};
 const STREAMED_MAX: usize = 64;
 
 impl Engine {
-    /// Removes a member, running or not. The member cannot refute its removal. A stored member that
-    /// has not been seen since this node started can be removed too.
+    /// Removes members, whether they are running, absent or reaped, and returns a result for each name.
     ///
     /// A node with quorum asks the voters first. The result is then [`Removal::Pending`], and
-    /// [`Engine::removal`] gives the final one within [`crate::Config::suspicion_max`], or 20 s if that is less.
+    /// [`Signal::RemovalEnded`] follows within [`crate::Config::suspicion_max`], or 20 s if that is less.
     ///
-    /// # Errors
-    /// If `name` is this node or is unknown, or this node [has no quorum](Engine::lacks_quorum_to_remove).
-    pub fn remove(&mut self, now: Instant, name: &NodeName) -> Result<Removal, ForceLeaveError> {
-        self.remove_known(now, name, None)
-    }
-
-    /// Like [`Engine::remove`], but also accepts a node that is no longer listed, if the caller
-    /// passes the admission at which that node was `reaped`.
-    ///
-    /// # Errors
-    /// As for [`Engine::remove`].
-    pub fn remove_known(
+    /// A node [without quorum](Engine::lacks_quorum_to_remove) refuses, unless the caller sets
+    /// `without_quorum`, and so asserts that no other side has quorum. If one has, both sides can serve,
+    /// and the removed members leave when the network returns. The flag never skips a vote.
+    pub fn remove(
         &mut self,
         now: Instant,
-        name: &NodeName,
-        reaped: Option<Admission>,
-    ) -> Result<Removal, ForceLeaveError> {
-        if self.lacks_quorum_to_remove() {
-            self.removable(name.id(), reaped)?;
-            return Err(ForceLeaveError::NoQuorum);
-        }
-        self.remove_without_quorum(now, name, reaped)
+        names: &[NodeName],
+        without_quorum: bool,
+    ) -> Vec<Result<Removal, ForceLeaveError>> {
+        self.remove_known(now, names, without_quorum, &self.absentees())
     }
 
-    /// Like [`Engine::remove_known`], but also on a node without quorum. The
-    /// caller asserts that no other side has quorum. If one has, both sides can serve, and the removed
-    /// members leave when the network returns. A node with quorum still asks the voters.
-    ///
-    /// # Errors
-    /// If `name` is this node or is unknown.
-    pub fn remove_without_quorum(
+    /// [`Engine::remove`], which looks in `absent` for the members that are no longer listed.
+    pub(crate) fn remove_known(
         &mut self,
         now: Instant,
-        name: &NodeName,
-        reaped: Option<Admission>,
-    ) -> Result<Removal, ForceLeaveError> {
-        let id = name.id();
-        let life = self.removable(id, reaped)?;
-        let voting = self.quorum.voting();
-        if voting.is_some_and(|voting| voting.votes_on_removal(self.shared.local.id(), id)) {
-            self.vote(now, |voting, fleet| voting.dismiss(fleet, id, life));
-            return Ok(Removal::Pending);
-        }
-        let voter = voting.and_then(|voting| voting.removable(&self.shared.roster, id));
-        let asserts = voter.is_some() || !self.has_quorum();
-        self.announce_removal(now, id, life);
-        self.vote(now, |voting, fleet| voting.on_force_leave(fleet, id));
-        Ok(if asserts {
-            Removal::Asserted
-        } else {
-            Removal::Done
-        })
+        names: &[NodeName],
+        without_quorum: bool,
+        absent: &Absentees,
+    ) -> Vec<Result<Removal, ForceLeaveError>> {
+        // Each removal changes the count of the members, so quorum is tested once, before the first.
+        let is_allowed = without_quorum || !self.lacks_quorum_to_remove();
+        let remove = |name: &NodeName| {
+            // A wrong name is reported first, because quorum would not help it.
+            let life = self.removable(name.id(), absent)?;
+            is_allowed.ok_or(ForceLeaveError::NoQuorum)?;
+            Ok(self.begin_removal(now, name.id(), life))
+        };
+        names.iter().map(remove).collect()
     }
 
     /// The member version that a removal ends.
-    fn removable(&self, id: NodeId, reaped: Option<Admission>) -> Result<Life, ForceLeaveError> {
+    fn removable(&self, id: NodeId, absent: &Absentees) -> Result<Life, ForceLeaveError> {
         let roster = &self.shared.roster;
         if id == self.shared.local.id() {
             return Err(ForceLeaveError::Myself);
@@ -84,35 +65,61 @@ impl Engine {
         let member = roster.member(id).map(|member| member.standing.life);
         let unseen = roster.known_peer(id).filter(|_| roster.is_unseen(id));
         let voting = self.quorum.voting();
+        // The voter set can name a member that the list lacks, or a later version of one.
         let voter = voting.and_then(|voting| voting.removable(roster, id));
         let life = member
             .or(unseen.map(|entry| entry.standing.life))
             .max(voter);
-        let reaped = reaped.map(|admission| Life {
-            admission,
+        let reaped = absent.get(id).map(|entry| Life {
+            admission: entry.admission,
             ..Life::ZERO
         });
         life.or(reaped).ok_or(ForceLeaveError::NotInCluster)
     }
 
-    /// What became of a removal that was [`Removal::Pending`]. Call it after every input until it
-    /// returns something else.
-    pub fn removal(&self, name: &NodeName) -> Removal {
-        let id = name.id();
+    fn begin_removal(&mut self, now: Instant, id: NodeId, life: Life) -> Removal {
         let voting = self.quorum.voting();
-        match self.shared.roster.tombstone(id) {
-            _ if voting.is_some_and(|voting| voting.is_dismissing(id)) => Removal::Pending,
-            Some(_) => Removal::Done,
-            None => Removal::Unconfirmed,
+        // The node may be cut off without having noticed, so only a vote proves its quorum.
+        if voting.is_some_and(|voting| voting.votes_on_removal(self.shared.local.id(), id)) {
+            self.vote(now, |voting, fleet| voting.dismiss(fleet, id, life));
+            return Removal::Pending;
+        }
+        // A voter that loses its seat without a vote changes who can have quorum, even if the quorum rule
+        // counts members and is met.
+        let voter = voting.and_then(|voting| voting.removable(&self.shared.roster, id));
+        let is_asserted = voter.is_some() || !self.has_quorum();
+        self.announce_removal(now, id, life);
+        self.vote(now, |voting, fleet| voting.on_force_leave(fleet, id));
+        if is_asserted {
+            Removal::Asserted
+        } else {
+            Removal::Done
+        }
+    }
+
+    /// Ends the removals whose vote has succeeded, or has been given up.
+    pub(super) fn end_removals(&mut self, now: Instant) {
+        // An announcement is an input to voting, and so calls this again. Take all of them first.
+        let voted: Vec<_> = std::iter::from_fn(|| self.quorum.take_removal()).collect();
+        let abandoned = self.quorum.take_abandoned_removals();
+        self.announce_voted_removals(now, &voted);
+        for id in voted.into_iter().map(|(id, _)| id).chain(abandoned) {
+            // The vote alone does not give the result. Another node may have removed the member while this
+            // node's vote failed, and a member that has joined again during the vote outranks the tombstone.
+            let removal = if self.shared.roster.tombstone(id).is_some() {
+                Removal::Done
+            } else {
+                Removal::Unconfirmed
+            };
+            let ended = Signal::RemovalEnded(id, removal);
+            self.shared.at(now).signal(ended);
         }
     }
 
     /// Announces the removals that a vote has just confirmed. A voter that had the new set, but had not
     /// heard of the removal of a running member, would seat that member again. Gossip can take that long
     /// if the removed members were to relay it, so the voters are told directly.
-    pub(super) fn announce_voted_removals(&mut self, now: Instant, first: (NodeId, Life)) {
-        let removals: Vec<_> =
-            std::iter::successors(Some(first), |_| self.quorum.take_removal()).collect();
+    fn announce_voted_removals(&mut self, now: Instant, removals: &[(NodeId, Life)]) {
         let cx = &mut self.shared.at(now);
         let running = removals.iter().filter(|(id, _)| cx.roster.is_present(*id));
         let rumors: Vec<_> = running
@@ -128,7 +135,7 @@ impl Engine {
                 cx.send(voter, Class::Reliable, rumors.clone());
             }
         }
-        for (id, life) in removals {
+        for &(id, life) in removals {
             self.announce_removal(now, id, life);
         }
     }
@@ -146,6 +153,7 @@ impl Engine {
         };
         cx.send(id, class, [Message::Rumor(rumor.clone())]);
         self.merge(now, &rumor, None, Gossip::Spread);
+        // A leaving node may be gone before its next round of gossip.
         if self.shared.local.is_leaving() {
             self.flush(now);
         }

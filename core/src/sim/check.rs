@@ -279,7 +279,7 @@ mod tests {
 
     fn force_leave(world: &mut World<Engine>, by: usize, node: usize) {
         let name = world.nodes[node].name.clone();
-        let done = world.tell(by, |engine, now| engine.remove(now, &name));
+        let done = world.remove(by, &name);
         done.expect("it is a member");
         world.run_for(s(5));
     }

@@ -9,14 +9,18 @@ use super::protocol::{Action, Carrier, EPOCH_MS, Health, Identity, Protocol};
 use super::trace::hash_debug;
 use super::voting::Payload;
 use super::world::World;
-use crate::context::output::{Class, JoinError, Membership, Output, Signal, Target, Transmit};
+use crate::context::output::{
+    Class, ForceLeaveError, JoinError, Membership, Output, Signal, Target, Transmit,
+};
 use crate::engine::{Departure, Engine, KnownPeer, Start};
 use crate::members::Roster;
+use crate::members::absentees::Absentees;
 use crate::model::config::Config;
 use crate::model::member::{Admission, Incarnation, Life, Profile, Standing, State};
-use crate::model::name::NodeId;
+use crate::model::name::{NodeId, NodeName};
 use crate::model::release::Words;
 use crate::model::time::Instant;
+use crate::voting::Removal;
 use crate::wire::codec::{self, HEADER_BYTES, PACKET_BYTES_MAX, message_bytes};
 use crate::wire::message::{ClusterId, Contact, Message, Packet, Rumor};
 
@@ -190,6 +194,8 @@ impl Protocol for Engine {
             }
             Output::PortCheck(contact) => Action::PortCheck(contact),
             Output::Event(event) => Action::Event(event),
+            // The other protocols remove nobody.
+            ended @ Output::Signal(Signal::RemovalEnded(..)) => Action::Engine(ended),
             Output::Signal(signal) => Action::Signal(signal),
             Output::Changed(id) => Action::Changed(id),
             Output::Timeout(at) => Action::Wake(at),
@@ -389,6 +395,49 @@ impl World<Engine> {
         };
         self.run_until(Duration::from_secs(5) + self.config.suspicion_max, ended)
             .expect("a leave ends within its limit");
+    }
+
+    /// Starts the removal of a member on node `by`. A simulated operator does not use the record of reaped
+    /// members, so such a name is unknown.
+    ///
+    /// # Errors
+    /// If the node refuses.
+    pub fn remove(&mut self, by: usize, name: &NodeName) -> Result<Removal, ForceLeaveError> {
+        self.begin_removal(by, name, false)
+    }
+
+    /// Like [`World::remove`], with the operator's assertion that no other side has quorum.
+    ///
+    /// # Errors
+    /// If the name is the node's own, or is unknown.
+    pub fn remove_without_quorum(
+        &mut self,
+        by: usize,
+        name: &NodeName,
+    ) -> Result<Removal, ForceLeaveError> {
+        self.begin_removal(by, name, true)
+    }
+
+    fn begin_removal(
+        &mut self,
+        by: usize,
+        name: &NodeName,
+        without_quorum: bool,
+    ) -> Result<Removal, ForceLeaveError> {
+        let names = std::slice::from_ref(name);
+        let mut results = self.tell(by, |engine, now| {
+            engine.remove_known(now, names, without_quorum, &Absentees::default())
+        });
+        results.pop().expect("each name has a result")
+    }
+
+    /// How the pending removals of a member on node `by` have ended, oldest first.
+    pub fn ended_removals(&self, by: usize, name: &NodeName) -> Vec<Removal> {
+        let ended = |(_, signal): &(Instant, Signal)| match *signal {
+            Signal::RemovalEnded(id, removal) if id == name.id() => Some(removal),
+            _ => None,
+        };
+        self.nodes[by].signals.iter().filter_map(ended).collect()
     }
 
     /// Shuts a node down gracefully and stops its process.

@@ -60,7 +60,7 @@ fn play(history: History) -> Cluster {
     left.expect("a shutdown always starts");
     cluster.step();
     // Ignore the result: a fuzzed message may have given the node a reason to refuse the removal.
-    let _ = cluster.engines[1].remove(cluster.now, &contact(2).name);
+    let _ = cluster.engines[1].remove(cluster.now, &[contact(2).name], false);
     (0..STEPS_PER_PHASE).for_each(|_| cluster.step());
     for (index, engine) in cluster.engines.iter().enumerate() {
         let stored = serde_json::to_string(&engine.vote_record()).expect("plain data");

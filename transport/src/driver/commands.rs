@@ -4,7 +4,7 @@ use convoke_core::voting::Removal;
 use convoke_core::{Host, Instant, NodeName, SeedFault, Target};
 
 use super::Driver;
-use crate::driver::replies::answer;
+use crate::driver::replies::{EndedRemoval, answer};
 use crate::links::quic::address_of;
 use crate::links::shared::command::{Command, RemovalReply};
 
@@ -149,26 +149,23 @@ impl Driver {
         members: Vec<(NodeName, RemovalReply)>,
         without_quorum: bool,
     ) {
-        // Each removal changes the count, so the command is judged before the first.
-        let remove = if without_quorum || !self.engine.lacks_quorum_to_remove() {
-            convoke_core::Engine::remove_without_quorum
-        } else {
-            convoke_core::Engine::remove_known
-        };
-        let absent = self.engine.absentees();
-        for (name, reply) in members {
-            let reaped = absent.get(name.id()).map(|entry| entry.admission);
-            match remove(&mut self.engine, now, &name, reaped) {
-                Ok(removal) => self.replies.await_removal(name, removal, reply),
-                refused => answer(reply, refused),
+        let (names, replies): (Vec<_>, Vec<_>) = members.into_iter().unzip();
+        let results = self.engine.remove(now, &names, without_quorum);
+        let mut ended = Vec::new();
+        for ((name, reply), result) in names.into_iter().zip(replies).zip(results) {
+            match result {
+                Ok(Removal::Pending) => self.replies.await_removal(name, reply),
+                Ok(removal) => ended.push((name, removal, reply)),
+                Err(refusal) => answer(reply, Err(refusal)),
             }
         }
+        // Publish first, so that a caller finds its removal in the view.
         self.drain();
+        self.end_removals(ended);
     }
 
-    /// Answers the removals that have ended, after one write for all of them.
-    pub(super) fn end_removals(&mut self) {
-        let ended = self.replies.ended_removals(&self.engine);
+    /// Answers the callers of these removals, after one write for all of them.
+    pub(super) fn end_removals(&mut self, ended: Vec<EndedRemoval>) {
         if ended
             .iter()
             .any(|(_, removal, _)| *removal != Removal::Unconfirmed)

@@ -1,10 +1,12 @@
 //! Executes the engine's outputs: sends packets, stores state and publishes changes.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use convoke_core::message::Refusal;
 use convoke_core::output::{JoinError, Keys};
 use convoke_core::remedy::{self, Circumstances};
+use convoke_core::voting::Removal;
 use convoke_core::{Class, Event, Instant, NodeId, Output, Signal, Target, Transmit, codec};
 
 use super::Driver;
@@ -20,10 +22,11 @@ use crate::seeds::dials::is_request_of_discovery;
 /// How long connections to a departed member stay open for packets in transit.
 const LINGER_MIN: Duration = Duration::from_millis(500);
 
-/// The result of a join or leave that the application may be waiting for.
+/// The result of a join, leave or removal that the application may be waiting for.
 enum Outcome {
     Join(Result<Keys, JoinError>),
     Leave,
+    Removal(NodeId, Removal),
 }
 
 impl Driver {
@@ -94,14 +97,23 @@ impl Driver {
         if let Some(elections) = elections {
             self.shared.elections.send_replace(elections.into());
         }
-        // Replies follow publication, so that a caller finds its join or leave in the view.
+        // Replies follow publication, so that a caller finds the effect of its command in the view.
+        if !ended.is_empty() {
+            self.end_commands(ended);
+        }
+    }
+
+    fn end_commands(&mut self, ended: Vec<Outcome>) {
+        let mut removals = BTreeMap::new();
         for outcome in ended {
             match outcome {
                 Outcome::Join(result) => self.end_join(result),
                 Outcome::Leave => self.end_leave(),
+                Outcome::Removal(id, removal) => _ = removals.insert(id, removal),
             }
         }
-        self.end_removals();
+        let removals = self.replies.take_removals(&removals);
+        self.end_removals(removals);
     }
 
     fn end_leave(&mut self) {
@@ -197,6 +209,7 @@ impl Driver {
                 tracing::info!(%node, "left the cluster");
                 ended.push(Outcome::Leave);
             }
+            Signal::RemovalEnded(id, removal) => ended.push(Outcome::Removal(id, removal)),
             Signal::Membership(membership) => {
                 let was_admitted = std::mem::replace(&mut self.is_admitted, membership.admitted);
                 if was_admitted && !membership.admitted && !membership.withdrawn {

@@ -1,9 +1,10 @@
 //! Replies to commands that wait for the engine or for the disk.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use convoke_core::voting::Removal;
-use convoke_core::{Departure, Engine, NodeName};
+use convoke_core::{Departure, NodeId, NodeName};
 
 use crate::host::runtime::tasks::Tasks;
 use crate::links::shared::command::{LeaveEnd, LeaveReply, RemovalReply, Reply};
@@ -18,9 +19,13 @@ pub(crate) struct Replies {
     tasks: Tasks,
     /// Shutdowns can overlap a leave and each other. A single `Signal::LeaveEnded` ends them all.
     leaving: Vec<(Departure, LeaveReply)>,
-    /// Each removal ends within `suspicion_max` of the first command to remove that member.
-    removing: Vec<(NodeName, Removal, RemovalReply)>,
+    /// The removals that wait for a vote. Each ends within `suspicion_max` of the first command to remove
+    /// that member.
+    removing: Vec<(NodeName, RemovalReply)>,
 }
+
+/// A removal that has its result, and whose caller has not been told yet.
+pub(crate) type EndedRemoval = (NodeName, Removal, RemovalReply);
 
 impl Replies {
     pub(crate) fn new(writer: StateWriter, tasks: Tasks) -> Self {
@@ -37,22 +42,18 @@ impl Replies {
         self.leaving.push((departure, reply));
     }
 
-    pub(crate) fn await_removal(&mut self, name: NodeName, removal: Removal, reply: RemovalReply) {
-        self.removing.push((name, removal, reply));
+    pub(crate) fn await_removal(&mut self, name: NodeName, reply: RemovalReply) {
+        self.removing.push((name, reply));
     }
 
-    /// Takes the removals that do not wait for a vote.
-    pub(crate) fn ended_removals(
-        &mut self,
-        engine: &Engine,
-    ) -> Vec<(NodeName, Removal, RemovalReply)> {
-        let has_ended = |(name, removal, _): &mut (NodeName, Removal, _)| {
-            if *removal == Removal::Pending {
-                *removal = engine.removal(name);
-            }
-            *removal != Removal::Pending
+    /// Takes the callers that wait for these results, in the order of their commands.
+    pub(crate) fn take_removals(&mut self, ended: &BTreeMap<NodeId, Removal>) -> Vec<EndedRemoval> {
+        let callers = (self.removing).extract_if(.., |(name, _)| ended.contains_key(&name.id()));
+        let with_result = |(name, reply): (NodeName, _)| {
+            let removal = ended[&name.id()];
+            (name, removal, reply)
         };
-        self.removing.extract_if(.., has_ended).collect()
+        callers.map(with_result).collect()
     }
 
     /// `withdrawn` is false if a shutdown overtook the leave, and the node will then rejoin at its

@@ -97,21 +97,21 @@ impl Runner {
 
     pub(super) fn force_leave(&mut self, node: usize, by: usize) {
         let (name, admission) = (self.world.nodes[node].name.clone(), self.admission_of(node));
+        let earlier = self.world.ended_removals(by, &name).len();
         // The operator insists if the node has no quorum.
-        let done = self.world.tell(by, |engine, now| {
-            engine.remove_without_quorum(now, &name, None)
-        });
-        if let Err(error) = done {
-            self.log(format!("failed: {error}"));
-            return;
-        }
+        let removal = match self.world.remove_without_quorum(by, &name) {
+            Ok(removal) => removal,
+            Err(error) => return self.log(format!("failed: {error}")),
+        };
         self.removers.insert(by);
-        // The limit is doubled because the remover's clock may be slow, or it may be too busy to notice
-        // its deadline.
-        let limit = self.world.config.suspicion_max * 2;
-        self.world.run_until(limit, |world| {
-            world.nodes[by].engine().removal(&name) != Removal::Pending
-        });
+        if removal == Removal::Pending {
+            // The limit is doubled because the remover's clock may be slow, or it may be too busy to
+            // notice its deadline.
+            let limit = self.world.config.suspicion_max * 2;
+            self.world.run_until(limit, |world| {
+                world.ended_removals(by, &name).len() > earlier
+            });
+        }
         let ended = self.world.nodes[by].engine().tombstone(name.id());
         let ended = ended.unwrap_or_default();
         // A remover that knew only an earlier join epoch has removed only that epoch.

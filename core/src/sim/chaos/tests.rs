@@ -217,9 +217,7 @@ fn a_pending_rumor_is_detected() {
 fn a_mistaken_removal_is_detected() {
     let mut runner = calm();
     let name = runner.world.nodes[3].name.clone();
-    let done = runner
-        .world
-        .tell(0, |engine, now| engine.remove(now, &name));
+    let done = runner.world.remove(0, &name);
     done.expect("it is a member");
     runner.pass(s(5));
     runner.check_node(3);

@@ -75,9 +75,12 @@ impl<P: Protocol> World<P> {
                 let process = self.nodes[number].process_mut();
                 elections::record(&mut self.terms, self.now, number, process, known);
             }
+            Output::Signal(signal) if self.keeps_events => {
+                self.nodes[number].signals.push((self.now, signal));
+            }
             // The simulator reads the state to store from the engine, and keeps no log.
             Output::StoreVotes(_) | Output::StoreReaped { .. } | Output::Elsewhere(_) => {}
-            // Each of these has an `Action` of its own.
+            // Each of these has an `Action` of its own, or is not recorded.
             Output::Transmit(_)
             | Output::PortCheck(_)
             | Output::Event(_)

@@ -21,15 +21,18 @@ pub enum Removal {
     /// The member is removed without a vote, because this node had no quorum. The operator has
     /// asserted that no other side has quorum.
     Asserted,
-    /// The voters have yet to agree.
+    /// The voters have yet to agree. [`Signal::RemovalEnded`](crate::Signal::RemovalEnded) follows.
     Pending,
     /// The voters did not agree in time, and the member is not removed.
     Unconfirmed,
 }
 
-/// At most one entry per member.
 #[derive(Debug, Default)]
-pub(in crate::voting) struct Removals(BTreeMap<NodeId, Request>);
+pub(in crate::voting) struct Removals {
+    pending: BTreeMap<NodeId, Request>,
+    /// The members whose vote was given up, until the engine has reported that.
+    abandoned: Vec<NodeId>,
+}
 
 #[derive(Debug)]
 struct Request {
@@ -49,8 +52,11 @@ impl Removals {
         version: Version,
         deadline: Instant,
     ) {
-        let deadline = self.0.get(&id).map_or(deadline, |first| first.deadline);
-        self.0.insert(
+        let deadline = self
+            .pending
+            .get(&id)
+            .map_or(deadline, |first| first.deadline);
+        self.pending.insert(
             id,
             Request {
                 life,
@@ -61,19 +67,37 @@ impl Removals {
     }
 
     pub(in crate::voting) fn contains(&self, id: NodeId) -> bool {
-        self.0.contains_key(&id)
+        self.pending.contains_key(&id)
     }
 
+    /// Whether no removal waits for a vote.
     pub(in crate::voting) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.pending.is_empty()
     }
 
     pub(in crate::voting) fn deadline(&self) -> Option<Instant> {
-        self.0.values().map(|request| request.deadline).min()
+        self.pending.values().map(|request| request.deadline).min()
     }
 
     pub(in crate::voting) fn expire(&mut self, now: Instant) {
-        self.0.retain(|_, request| now < request.deadline);
+        // This follows every input to voting, and there is rarely a removal.
+        if !self.is_empty() {
+            let expired = (self.pending).extract_if(.., |_, request| request.deadline <= now);
+            self.abandoned.extend(expired.map(|(id, _)| id));
+        }
+    }
+
+    pub(in crate::voting) fn abandon_all(&mut self) {
+        let pending = std::mem::take(&mut self.pending);
+        self.abandoned.extend(pending.into_keys());
+    }
+
+    pub(in crate::voting) fn has_abandoned(&self) -> bool {
+        !self.abandoned.is_empty()
+    }
+
+    pub(in crate::voting) fn take_abandoned(&mut self) -> Vec<NodeId> {
+        std::mem::take(&mut self.abandoned)
     }
 
     /// Takes a member that has no seat in a set that was chosen after the command.
@@ -81,9 +105,9 @@ impl Removals {
         &mut self,
         record: &VoteRecord,
     ) -> Option<(NodeId, Life)> {
-        let mut requests = self.0.iter();
+        let mut requests = self.pending.iter();
         let (&id, _) =
             requests.find(|&(&id, it)| it.version != record.version() && !record.may_seat(id))?;
-        self.0.remove(&id).map(|request| (id, request.life))
+        self.pending.remove(&id).map(|request| (id, request.life))
     }
 }

@@ -88,7 +88,7 @@ fn a_join_continues_when_the_node_learns_of_its_removal() {
 
 fn force_leave(world: &mut World, by: usize, subject: usize) {
     let name = world.nodes[subject].name.clone();
-    let done = world.tell(by, |engine, now| engine.remove(now, &name));
+    let done = world.remove(by, &name);
     done.expect("it is a member");
 }
 

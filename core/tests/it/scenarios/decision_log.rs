@@ -176,9 +176,7 @@ fn leaves_removals_and_returns_are_logged() {
     let mut world = seeded::cluster(3, 8);
     world.run_for(s(20));
     let name = world.nodes[2].name.clone();
-    world
-        .tell(4, |engine, now| engine.remove(now, &name))
-        .expect("it is a member");
+    world.remove(4, &name).expect("it is a member");
     world
         .tell(6, |engine, now| {
             engine.leave(now, convoke_core::Departure::Shutdown)

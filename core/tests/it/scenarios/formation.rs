@@ -344,7 +344,7 @@ fn a_node_that_is_evicted_before_it_has_a_cluster_does_not_become_one() {
         let silent = world.add_down();
         keep_listing(&mut world, &nodes, &[0, 1, silent], 1);
         let name = world.nodes[1].name.clone();
-        let removed = world.tell(0, |engine, now| engine.remove(now, &name));
+        let removed = world.remove(0, &name);
         removed.expect("the node is a member");
         world.run_for(s(60));
         assert_eq!(hazards(&world, 1), [Hazard::Withdrawn]);
@@ -411,9 +411,7 @@ fn force_leave_lets_a_restarted_node_answer_without_the_members_that_it_remember
     world.run_for(s(60));
     assert_eq!(uncertainty(&world, 0), Some(Uncertainty::NotReached));
     let name = world.nodes[1].name.clone();
-    world
-        .tell(0, |engine, now| engine.remove(now, &name))
-        .unwrap();
+    world.remove(0, &name).unwrap();
     world.run_for(s(1));
     assert_eq!(uncertainty(&world, 0), None);
 }

@@ -389,9 +389,7 @@ fn a_host_that_returns_cannot_evict_its_successor() {
 fn a_removed_node_has_no_quorum_until_it_leaves() {
     let mut world = seeded::cluster(1, 3);
     let name = world.nodes[2].name.clone();
-    world
-        .tell(0, |engine, now| engine.remove(now, &name))
-        .unwrap();
+    world.remove(0, &name).unwrap();
     for _ in 0..2 {
         world.run_for(s(10));
         assert_eq!(with_quorum(&world), [0, 1]);

@@ -125,9 +125,7 @@ fn a_join_that_the_news_of_a_removal_interrupts_starts_again() {
     world.crash(2);
     world.run_for(s(20));
     let name = world.nodes[2].name.clone();
-    world
-        .tell(0, |engine, now| engine.remove(now, &name))
-        .unwrap();
+    world.remove(0, &name).unwrap();
     world.run_for(s(5));
     world.start(2);
     assert_eq!(join(&mut world, 2, 0).last(), MOVED.last());

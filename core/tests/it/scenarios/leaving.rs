@@ -78,9 +78,7 @@ fn the_remaining_node_does_not_follow_the_leaver_by_discovery() {
             0 => world.leave(1, Departure::Leave),
             _ => {
                 let name = world.nodes[1].name.clone();
-                world
-                    .tell(0, |engine, now| engine.remove(now, &name))
-                    .expect("it is a member");
+                world.remove(0, &name).expect("it is a member");
             }
         }
         for _ in 0..4 {

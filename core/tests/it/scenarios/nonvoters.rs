@@ -134,10 +134,7 @@ fn a_new_voter_takes_over_once_all_lost_voters_are_removed() {
     world.run_for(s(5));
     for voter in 0..3 {
         let name = world.nodes[voter].name.clone();
-        (world.tell(3, |engine, now| {
-            engine.remove_without_quorum(now, &name, None)
-        }))
-        .expect("a member");
+        world.remove_without_quorum(3, &name).expect("a member");
     }
     world.run_for(s(15));
     assert_eq!(
@@ -156,10 +153,7 @@ fn workers_take_the_seats_once_every_voter_is_removed_and_give_them_to_a_new_one
         }
         for voter in 0..3 {
             let name = world.nodes[voter].name.clone();
-            (world.tell(3, |engine, now| {
-                engine.remove_without_quorum(now, &name, None)
-            }))
-            .expect("a member");
+            world.remove_without_quorum(3, &name).expect("a member");
             world.run_for(s(2));
         }
         if is_running {
@@ -227,10 +221,7 @@ fn workers_that_had_to_take_seats_get_successors() {
         world.run_for(s(30));
         for voter in 0..3 {
             let name = world.nodes[voter].name.clone();
-            (world.tell(3, |engine, now| {
-                engine.remove_without_quorum(now, &name, None)
-            }))
-            .expect("a member");
+            world.remove_without_quorum(3, &name).expect("a member");
         }
         world.run_for(s(15));
         for old in 3..7 {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use convoke_core::config::{QuorumRule, SplitBrain};
+use convoke_core::message::{Message, Rumor};
 use convoke_core::sim::Disk;
 use convoke_core::voting::{QuorumStatus, Removal, UnsafeStop};
 use convoke_core::{ClusterId, Config, Departure};
@@ -16,22 +17,18 @@ fn status(world: &World, node: usize) -> QuorumStatus {
 
 fn remove(world: &mut World, by: usize, node: usize) -> Removal {
     let name = world.nodes[node].name.clone();
-    world
-        .tell(by, |engine, now| engine.remove(now, &name))
-        .expect("it is a member")
+    world.remove(by, &name).expect("it is a member")
 }
 
 fn remove_without_quorum(world: &mut World, by: usize, node: usize) -> Removal {
     let name = world.nodes[node].name.clone();
     world
-        .tell(by, |engine, now| {
-            engine.remove_without_quorum(now, &name, None)
-        })
+        .remove_without_quorum(by, &name)
         .expect("it is a member")
 }
 
-fn removal(world: &World, by: usize, node: usize) -> Removal {
-    world.nodes[by].engine().removal(&world.nodes[node].name)
+fn ended(world: &World, by: usize, node: usize) -> Vec<Removal> {
+    world.ended_removals(by, &world.nodes[node].name)
 }
 
 #[test]
@@ -166,18 +163,42 @@ fn a_removal_is_announced_only_after_the_vote() {
     let mut world = settled(5, 5, Config::lan());
     assert_eq!(remove(&mut world, 0, 4), Removal::Pending);
     world.run_for(s(1));
-    assert_eq!(
-        (removal(&world, 0, 4), voters(&world, 1)),
-        (Removal::Done, 4)
-    );
+    assert_eq!(ended(&world, 0, 4), [Removal::Done]);
+    assert_eq!(voters(&world, 1), 4);
     world.network.cut_into(&[group(0, 2), group(2, 5)]);
     assert_eq!(remove(&mut world, 0, 3), Removal::Pending);
     world.run_for(world.config.suspicion_max);
-    assert_eq!(removal(&world, 0, 3), Removal::Unconfirmed);
+    assert_eq!(ended(&world, 0, 3), [Removal::Unconfirmed]);
     assert_eq!(world.nodes[0].engine().tombstones().len(), 1);
     assert_eq!(remove_without_quorum(&mut world, 0, 3), Removal::Asserted);
     world.run_for(s(2));
     assert_eq!(with_quorum(&world), [0, 1]);
+}
+
+#[test]
+fn one_signal_ends_a_repeated_removal_at_the_first_deadline() {
+    let mut world = settled(5, 3, Config::lan());
+    world.network.unplug(0);
+    for _ in 0..2 {
+        assert_eq!(remove(&mut world, 0, 2), Removal::Pending);
+        world.run_for(ms(500));
+    }
+    world.run_for(world.config.suspicion_max - ms(900));
+    assert_eq!(ended(&world, 0, 2), [Removal::Unconfirmed]);
+    world.run_for(s(30));
+    assert_eq!(ended(&world, 0, 2), [Removal::Unconfirmed]);
+}
+
+#[test]
+fn a_removal_ends_at_once_when_its_node_is_removed() {
+    let mut world = settled(5, 3, Config::lan());
+    (0..3).for_each(|node| world.set_disk(node, Disk::Slow(s(5))));
+    assert_eq!(remove(&mut world, 0, 2), Removal::Pending);
+    let id = world.nodes[0].id();
+    let admission = world.nodes[0].engine().membership().admission;
+    world.forge(1, 0, vec![Message::Rumor(Rumor::Removed { id, admission })]);
+    world.run_for(s(1));
+    assert_eq!(ended(&world, 0, 2), [Removal::Unconfirmed]);
 }
 
 #[test]
@@ -190,9 +211,16 @@ fn a_member_may_be_removed_at_any_moment_of_the_vote_that_seats_it() {
         // The join can end while the joiner's profile is still on its way to the seed.
         world.run_until(s(1), World::is_converged).unwrap();
         world.run_for(ms(millis));
-        remove(&mut world, 0, 1);
+        let begun = remove(&mut world, 0, 1);
         world.run_for(s(30));
-        assert_eq!(removal(&world, 0, 1), Removal::Done, "after {millis} ms");
+        // The only voter takes no vote on a member that it has yet to propose.
+        let expected = (begun == Removal::Pending).then_some(Removal::Done);
+        assert_eq!(
+            ended(&world, 0, 1),
+            expected.as_slice(),
+            "after {millis} ms"
+        );
+        assert_eq!(world.nodes[0].engine().tombstones().len(), 1);
         assert_eq!((ever_lost_quorum(&world, 0), voters(&world, 0)), (false, 1));
     }
 }

@@ -10,7 +10,7 @@ use super::{World, group, ms, s, settled};
 
 fn remove(world: &mut World, by: usize, node: usize) -> Result<Removal, ForceLeaveError> {
     let name = world.nodes[node].name.clone();
-    world.tell(by, |engine, now| engine.remove(now, &name))
+    world.remove(by, &name)
 }
 
 fn without_quorum(world: &World) -> Vec<usize> {
@@ -81,12 +81,27 @@ fn half_of_the_voters_need_the_override_after_a_power_cut() {
     world.run_for(s(30));
     assert_eq!(remove(&mut world, 0, 5), Err(ForceLeaveError::NoQuorum));
     let name = world.nodes[5].name.clone();
-    let insisted = world.tell(0, |engine, now| {
-        engine.remove_without_quorum(now, &name, None)
-    });
+    let insisted = world.remove_without_quorum(0, &name);
     assert_eq!(insisted, Ok(Removal::Asserted));
     world.run_for(s(10));
     assert_eq!(with_quorum(&world), group(0, 3));
+}
+
+#[test]
+fn a_command_without_quorum_reports_wrong_names_and_removes_nobody() {
+    let mut world = split(4, 2, Config::lan());
+    let stranger = world.add_down();
+    let names = [0, stranger, 2, 3].map(|node| world.nodes[node].name.clone());
+    let mut remove =
+        |without_quorum| world.tell(0, |it, now| it.remove(now, &names, without_quorum));
+    let wrong = [ForceLeaveError::Myself, ForceLeaveError::NotInCluster].map(Err);
+    let refused = remove(false);
+    assert_eq!(refused[..2], wrong);
+    assert_eq!(refused[2..], vec![Err(ForceLeaveError::NoQuorum); 2]);
+    let insisted = remove(true);
+    assert_eq!(insisted[..2], wrong);
+    assert_eq!(insisted[2], Ok(Removal::Asserted));
+    assert!(insisted[3].is_ok());
 }
 
 #[test]
@@ -169,8 +184,8 @@ fn a_node_that_has_not_noticed_a_cut_removes_no_worker() {
         world.network.unplug(by);
         assert_eq!(remove(&mut world, by, 6), Ok(Removal::Pending));
         world.run_for(s(30));
-        let removal = world.nodes[by].engine().removal(&world.nodes[6].name);
-        assert_eq!(removal, Removal::Unconfirmed);
+        let ended = world.ended_removals(by, &world.nodes[6].name);
+        assert_eq!(ended, [Removal::Unconfirmed]);
         assert_eq!(remove(&mut world, by, 6), Err(ForceLeaveError::NoQuorum));
         world.network.mend();
         world.run_for(s(60));

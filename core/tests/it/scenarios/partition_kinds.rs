@@ -210,9 +210,7 @@ fn an_isolation_that_a_removal_ends_has_not_healed() {
     (1..3).for_each(|node| world.kill(node));
     world.run_for(s(30));
     let removed = world.nodes[1].name.clone();
-    let removal = world.tell(0, |engine, now| {
-        engine.remove_without_quorum(now, &removed, None)
-    });
+    let removal = world.remove_without_quorum(0, &removed);
     removal.unwrap();
     world.run_for(s(30));
     let events = world.nodes[0].events.iter();

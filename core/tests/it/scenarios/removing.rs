@@ -9,15 +9,13 @@ use convoke_core::sim::Health;
 
 fn force_leave(world: &mut World, by: usize, subject: usize) -> Result<(), ForceLeaveError> {
     let name = world.nodes[subject].name.clone();
-    world.tell(by, |engine, now| engine.remove(now, &name).map(drop))
+    world.remove(by, &name).map(drop)
 }
 
 /// Removes a member even without quorum.
 fn insist(world: &mut World, by: usize, subject: usize) -> Result<(), ForceLeaveError> {
     let name = world.nodes[subject].name.clone();
-    world.tell(by, |engine, now| {
-        engine.remove_without_quorum(now, &name, None).map(drop)
-    })
+    world.remove_without_quorum(by, &name).map(drop)
 }
 
 fn was_removed(world: &World, number: usize) -> bool {

@@ -45,9 +45,7 @@ fn one_of_a_fleet_that_is_restarted_alone_has_no_quorum_until_enough_are_back() 
     // A previous member can be removed even if no node has seen it since the restart.
     let gone = world.nodes[5].name.clone();
     world
-        .tell(0, |engine, now| {
-            engine.remove_without_quorum(now, &gone, None)
-        })
+        .remove_without_quorum(0, &gone)
         .expect("it is remembered");
     world.start(3);
     world

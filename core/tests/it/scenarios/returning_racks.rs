@@ -265,9 +265,7 @@ fn a_member_of_the_rack_learns_of_its_removal() {
     let mut fleet = Fleet::new(1, 80, 4).apart(CUT);
     let removed = fleet.rack[0];
     let name = fleet.world.nodes[removed].name.clone();
-    let result = fleet
-        .world
-        .tell(fleet.majority[0], |engine, now| engine.remove(now, &name));
+    let result = fleet.world.remove(fleet.majority[0], &name);
     result.expect("it is a member");
     fleet.world.run_for(s(5));
     fleet.world.network.mend();

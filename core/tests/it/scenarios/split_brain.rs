@@ -214,9 +214,7 @@ fn the_oldest_is_not_alone_because_the_other_side_removed_its_peer() {
     let sides = [vec![first, mate], rest.clone()];
     assert_eq!(downed(&mut world, &sides), [false, true]);
     let name = world.nodes[mate].name.clone();
-    let removed = world.tell(rest[0], |engine, now| {
-        engine.remove_without_quorum(now, &name, None).map(drop)
-    });
+    let removed = world.remove_without_quorum(rest[0], &name).map(drop);
     assert_eq!(removed, Ok(()));
     world.run_for(s(120));
     assert!(rest.iter().all(|&n| is_down(&world, n)));

@@ -66,7 +66,7 @@ impl Trial {
                 }
             }
             "join" => _ = fleet.world.tell(node, |it, now| it.join(now, target)),
-            "remove" => _ = fleet.world.tell(side[2], |it, now| it.remove(now, &name)),
+            "remove" => _ = fleet.world.remove(side[2], &name),
             "leave" => _ = (fleet.world).tell(node, |it, now| it.leave(now, Departure::Leave)),
             "cut" => {
                 let mut nodes = group(0, NODES);
@@ -109,9 +109,7 @@ impl Trial {
             return;
         }
         for name in status.unreachable() {
-            _ = (self.fleet.world).tell(members[0], |engine, now| {
-                engine.remove_without_quorum(now, &name, None)
-            });
+            _ = self.fleet.world.remove_without_quorum(members[0], &name);
         }
         self.fleet.run(8);
     }

@@ -377,11 +377,7 @@ fn force_leave_of_the_named_voters_restores_quorum() {
                 .contains("Node::remove_member_without_quorum")
         );
         for name in status.unreachable() {
-            world
-                .tell(0, |engine, now| {
-                    engine.remove_without_quorum(now, &name, None)
-                })
-                .unwrap();
+            world.remove_without_quorum(0, &name).unwrap();
         }
         world.run_for(s(5));
         assert_eq!((with_quorum(&world), voters(&world, 1)), (vec![0, 1], 2));
@@ -409,9 +405,7 @@ fn force_leave_does_not_wait_for_the_votes_that_failed_before_it() {
         world.run_for(s(40) + ms(seed * 700));
         assert!(with_quorum(&world).is_empty());
         let name = world.nodes[2].name.clone();
-        let removed = world.tell(seed as usize % 2, |engine, now| {
-            engine.remove_without_quorum(now, &name, None)
-        });
+        let removed = world.remove_without_quorum(seed as usize % 2, &name);
         removed.unwrap();
         world.run_for(s(1));
         assert_eq!(with_quorum(&world), [0, 1], "seed {seed}");
@@ -562,9 +556,7 @@ fn a_voter_that_was_removed_without_quorum_is_unreachable_but_not_awaited() {
     (1..5).for_each(|node| world.crash(node));
     world.run_for(s(30));
     let removed = world.nodes[1].name.clone();
-    let removal = world.tell(0, |engine, now| {
-        engine.remove_without_quorum(now, &removed, None)
-    });
+    let removal = world.remove_without_quorum(0, &removed);
     removal.unwrap();
     world.run_for(s(5));
     let status = world.nodes[0].engine().quorum_status();

@@ -310,7 +310,7 @@ impl Run {
     fn remove(&mut self, node: usize, by: usize) {
         let world = &mut self.trial.world;
         let name = world.nodes[node].name.clone();
-        let begun = world.tell(by, |engine, now| engine.remove(now, &name));
+        let begun = world.remove(by, &name);
         self.trial
             .log(format_args!("n{by} removes n{node}: {begun:?}"));
     }

@@ -229,11 +229,7 @@ fn tokens_rise_through_a_forced_recovery_and_a_rebuild() {
     assert!(waits_for(&world, 2, WaitReason::NoQuorum));
     for lost in 0..2 {
         let name = world.nodes[lost].name.clone();
-        world
-            .tell(2, |engine, now| {
-                engine.remove_without_quorum(now, &name, None)
-            })
-            .unwrap();
+        world.remove_without_quorum(2, &name).unwrap();
     }
     await_term(&mut world, 2);
     world.crash(2);

@@ -149,9 +149,7 @@ fn a_survivor_that_heard_late_of_a_raised_floor_outruns_the_lost_voters() {
     campaign(&mut world, 2);
     world.run_for(s(20));
     for lost in [0, 1].map(|node| world.nodes[node].name.clone()) {
-        let removed = world.tell(2, |engine, now| {
-            engine.remove_without_quorum(now, &lost, None)
-        });
+        let removed = world.remove_without_quorum(2, &lost);
         removed.unwrap();
     }
     await_term(&mut world, 3);

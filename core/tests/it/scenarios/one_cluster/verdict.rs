@@ -130,9 +130,7 @@ fn remove_voters(fleet: &mut Fleet, side: &[usize]) -> Verdict<Exception> {
         return Err("a node has left a working cluster for a dead end");
     }
     for name in names {
-        _ = (fleet.world).tell(host, |engine, now| {
-            engine.remove_without_quorum(now, name, None)
-        });
+        _ = fleet.world.remove_without_quorum(host, name);
     }
     Ok(Exception::QuorumGone)
 }
