@@ -38,7 +38,7 @@
 //!     contacts: Vec::new(),
 //!     tombstones: Vec::new(),
 //! };
-//! # assert_eq!(&*start.version, env!("CARGO_PKG_VERSION"));
+//! # assert_eq!(start.version.release(), env!("CARGO_PKG_VERSION"));
 //! let stored_votes = None;
 //! let bootstrap = Bootstrap::Expect(3);
 //! let mut engine = Engine::with_voting(Config::lan(), start, stored_votes, bootstrap, seed, now);
@@ -107,7 +107,7 @@
 //! | Control ping | A ping to another member, which shows that this node is connected |
 //! | Port check | A UDP packet that tests whether a member's port is closed, which the code calls *refused*: see [`Output::PortCheck`] |
 //! | Reaping | Dropping a failed or left member from the list, which is then *forgotten*: see [`Config::autoclean`] |
-//! | Worker | A member that never votes. Its version says `+nonvoter` |
+//! | Worker | A member that asks not to become a voter |
 //! | Tombstone | The record of a member that an operator removed |
 //!
 //! The settings and the JSON of released versions use some other words. [`config`] and [`decision_log`]
@@ -151,6 +151,7 @@ pub use model::member::{
     Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State,
 };
 pub use model::name::{Host, NodeId, NodeName};
+pub use model::release::Version;
 #[doc(hidden)]
 pub use model::seed::{OMISSIONS, OMISSIONS_MAX};
 pub use model::seed::{Seed, SeedError};

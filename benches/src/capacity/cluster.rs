@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use convoke_core::message::{ClusterId, Failed, Message, Messages, Ping, Rumor, SeqNo};
-use convoke_core::release::NONVOTER;
+use convoke_core::release::{AnnouncedState, Version};
 use convoke_core::services::Peer;
 use convoke_core::voting::Bootstrap;
 use convoke_core::{
@@ -320,12 +320,15 @@ pub(super) fn address(number: u32) -> Ipv4Addr {
 }
 
 fn profile(number: u32) -> Arc<Profile> {
-    let role = if number == 0 { "" } else { NONVOTER };
+    let state = AnnouncedState {
+        is_worker: number != 0,
+        ..AnnouncedState::default()
+    };
     Arc::new(Profile {
         name: name_at(address(number)),
         address: SocketAddr::new(address(number).into(), PORT),
         rpc_port: RPC_PORT,
-        version: format!("{}{role}", env!("CARGO_PKG_VERSION")).into(),
+        version: Version::local(state),
         tags: tags(number),
         ..Profile::clone(&crate::profile(number))
     })

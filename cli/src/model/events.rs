@@ -8,8 +8,6 @@ use convoke::view::serves;
 use convoke::{Downed, Event, MemberEvent, Notice, Profile};
 use convoke_core::NodeName;
 use convoke_core::output::EventKind;
-use convoke_core::release::Announcement;
-use convoke_core::services::release_of;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -204,12 +202,12 @@ fn of_removed(member: &MemberEvent) -> Detail {
 }
 
 fn of_profile(profile: &Profile) -> Detail {
-    let status = Announcement::parse(&profile.version).words.status;
+    let status = profile.version.state().status;
     Detail {
         node: Some(profile.name.clone()),
         incarnation: Some(profile.life.incarnation.0),
         address: Some(profile.address),
-        version: Some(release_of(&profile.version).to_owned()),
+        version: Some(profile.version.release().to_owned()),
         tags: Some(profile.tags.to_map()),
         not_serving: status
             .filter(|_| !serves(profile))

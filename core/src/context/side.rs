@@ -61,8 +61,7 @@ fn rank_of_member(cx: &Context<'_>, identity: Option<Identity>) -> Rank {
     } else {
         is_old || identity.is_none() || cx.local.has_joined_by_command()
     };
-    let has_keys = || (cx.roster.announcements()).any(|(_, said)| said.words.holds_keys);
-    if is_settled || cx.local.has_lease() || has_keys() {
+    if is_settled || cx.local.has_lease() || cx.roster.has_holder() {
         Rank::Bound
     } else {
         Rank::Young
@@ -75,7 +74,7 @@ pub(crate) fn may_be_drawn(cx: &Context<'_>) -> bool {
 }
 
 pub(crate) fn has_keys(cx: &Context<'_>) -> bool {
-    cx.local.profile().announcement().words.holds_keys
+    cx.local.profile().version.state().holds_keys
 }
 
 /// Whether a node is or was a member.

@@ -287,7 +287,7 @@ fn deadline(cx: &Context<'_>, flaps: &Flaps, id: NodeId, suspicion: &Suspicion) 
         deadline + cx.overload.extra(cx.config.probe_timeout_min)
     } else {
         // Every node accepts a declaration, so the shortest timer would otherwise decide for all.
-        let announced = cx.roster.announcement(id).words.pause;
+        let announced = cx.roster.announced_state(id).pause;
         deadline.max(suspicion.since() + announced.duration())
     }
 }

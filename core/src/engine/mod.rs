@@ -58,6 +58,7 @@ use crate::model::member::{
     Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State, tags_fit,
 };
 use crate::model::name::{NodeId, NodeName};
+use crate::model::release::Version;
 use crate::model::time::Instant;
 use crate::partition::diagnosis::Partitions;
 use crate::partition::reconnect::Reconnect;
@@ -80,7 +81,7 @@ pub struct Start {
     pub instance: Instance,
     /// The Convoke release that the node runs, such as `0.4.0`, in at most 64 bytes. Peers refuse
     /// a release that is too old, so do not pass the application's version.
-    pub version: Arc<str>,
+    pub version: Version,
     /// The node's tags. They must satisfy [`tags_fit`], or peers reject the node's profile.
     pub tags: BTreeMap<String, String>,
     /// The configured cluster name.
@@ -236,10 +237,10 @@ impl Engine {
     /// Replaces the version in this node's profile, and tells the other members.
     ///
     /// # Panics
-    /// If it is longer than 64 bytes.
-    pub fn set_version(&mut self, now: Instant, version: &str) {
-        assert!(version.len() <= 64, "a version has at most 64 bytes");
-        self.edit_profile(now, |profile| profile.version = version.into());
+    /// If its encoded form is longer than 64 bytes.
+    pub fn set_version(&mut self, now: Instant, version: Version) {
+        assert!(version.may_be_sent(), "a version has at most 64 bytes");
+        self.edit_profile(now, |profile| profile.version = version);
     }
 
     fn edit_profile(&mut self, now: Instant, edit: impl FnOnce(&mut Profile)) {

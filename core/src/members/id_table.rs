@@ -54,13 +54,8 @@ impl<T> IdTable<T> {
     }
 
     pub(crate) fn get_mut(&mut self, id: NodeId) -> Option<&mut T> {
-        Some(self.find_mut(id)?.1)
-    }
-
-    /// An entry's position and value.
-    pub(crate) fn find_mut(&mut self, id: NodeId) -> Option<(usize, &mut T)> {
         let position = self.position(id)?;
-        Some((position, &mut self.entries[position].1))
+        Some(&mut self.entries[position].1)
     }
 
     /// The entries whose ids start with `prefix`, in no particular order.

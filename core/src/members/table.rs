@@ -5,24 +5,19 @@ use std::sync::Arc;
 use crate::members::id_table::IdTable;
 use crate::model::member::{Fingerprint, Member, Profile, Standing, State};
 use crate::model::name::NodeId;
-use crate::model::release::Announcement;
 use crate::model::time::Instant;
 use crate::wire::message::IdPrefix;
-
-/// A full table grows by an eighth, which wastes less memory than doubling.
-const GROWTH_DIVISOR: usize = 8;
-const GROWTH_MIN: usize = 4;
 
 /// Live, failed and left members by id.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MemberTable {
     members: IdTable<Member>,
-    /// The parsed versions, in the order of `members`.
-    announcements: Vec<Announcement>,
     present: usize,
     failed: usize,
     /// The live members that ask not to become voters.
     workers: usize,
+    /// The members in any state that announce keys.
+    holders: usize,
     fingerprint: Fingerprint,
 }
 
@@ -55,16 +50,6 @@ impl MemberTable {
             .map(|(id, member)| (*id, member))
     }
 
-    pub(super) fn announcement(&self, id: NodeId) -> Option<Announcement> {
-        Some(self.announcements[self.members.position(id)?])
-    }
-
-    pub(super) fn announcements(&self) -> impl Iterator<Item = (&Member, Announcement)> {
-        self.iter()
-            .map(|(_, member)| member)
-            .zip(self.announcements.iter().copied())
-    }
-
     pub(super) fn len(&self) -> usize {
         self.members.len()
     }
@@ -79,6 +64,10 @@ impl MemberTable {
 
     pub(super) fn workers(&self) -> usize {
         self.workers
+    }
+
+    pub(super) fn holders(&self) -> usize {
+        self.holders
     }
 
     pub(super) fn fingerprint(&self) -> Fingerprint {
@@ -110,37 +99,33 @@ impl MemberTable {
     /// Adds a member that is not listed.
     pub(super) fn insert(&mut self, id: NodeId, member: Member) {
         let standing = member.standing;
-        if self.len() == self.announcements.capacity() {
-            let growth = GROWTH_MIN.max(self.members.len() / GROWTH_DIVISOR);
-            self.announcements.reserve_exact(growth);
-        }
-        let announcement = member.profile.announcement();
-        self.workers += counts_as_worker(&member, announcement);
-        self.announcements.push(announcement);
+        self.workers += counts_as_worker(&member);
+        self.holders += counts_as_holder(&member);
         self.members.push(id, member);
         self.count_in(id, standing);
     }
 
     /// Stores a profile if it supersedes the member's. Returns the member as it was before.
     pub(super) fn offer_profile(&mut self, id: NodeId, profile: &Arc<Profile>) -> Option<Member> {
-        let (index, member) = self.members.find_mut(id)?;
+        let member = self.members.get_mut(id)?;
         let before = member.clone();
         if profile.supersedes(&member.profile) {
-            let announcement = &mut self.announcements[index];
-            self.workers -= counts_as_worker(member, *announcement);
-            (member.profile, *announcement) = (profile.clone(), profile.announcement());
-            self.workers += counts_as_worker(member, *announcement);
+            self.workers -= counts_as_worker(member);
+            self.holders -= counts_as_holder(member);
+            member.profile = profile.clone();
+            self.workers += counts_as_worker(member);
+            self.holders += counts_as_holder(member);
         }
         Some(before)
     }
 
     pub(super) fn set_standing(&mut self, now: Instant, id: NodeId, standing: Standing) {
-        let (index, member) = self
+        let member = self
             .members
-            .find_mut(id)
+            .get_mut(id)
             .expect("member is known: looked up by the caller");
         let (was, was_suspected) = (member.standing, member.suspected);
-        if was.is_present() != standing.is_present() && self.announcements[index].words.is_worker {
+        if was.is_present() != standing.is_present() && member.profile.version.state().is_worker {
             self.workers -= usize::from(was.is_present());
             self.workers += usize::from(standing.is_present());
         }
@@ -176,8 +161,9 @@ impl MemberTable {
     }
 
     pub(super) fn take(&mut self, id: NodeId) -> Option<Member> {
-        let (index, member) = self.members.swap_remove(id)?;
-        self.workers -= counts_as_worker(&member, self.announcements.swap_remove(index));
+        let (_, member) = self.members.swap_remove(id)?;
+        self.workers -= counts_as_worker(&member);
+        self.holders -= counts_as_holder(&member);
         self.count_out(id, member.standing);
         Some(member)
     }
@@ -207,6 +193,10 @@ impl MemberTable {
     }
 }
 
-fn counts_as_worker(member: &Member, announcement: Announcement) -> usize {
-    usize::from(member.is_present() && announcement.words.is_worker)
+fn counts_as_worker(member: &Member) -> usize {
+    usize::from(member.is_present() && member.profile.version.state().is_worker)
+}
+
+fn counts_as_holder(member: &Member) -> usize {
+    usize::from(member.profile.version.state().holds_keys)
 }

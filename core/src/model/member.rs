@@ -12,12 +12,11 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use serde::de::Visitor;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::model::name::{NodeId, NodeName};
-use crate::model::release::{Announcement, shared_version};
+use crate::model::release::Version;
 use crate::model::tags::MemberTags;
 use crate::model::time::Instant;
 
@@ -98,10 +97,8 @@ pub struct Profile {
     pub address: SocketAddr,
     /// The port of the RPC endpoint on the same host.
     pub rpc_port: u16,
-    /// The Convoke release that the member runs, in at most 64 bytes. It may have a suffix, which
-    /// [`release_of`](crate::services::release_of) removes.
-    #[serde(deserialize_with = "shared")]
-    pub version: Arc<str>,
+    /// The Convoke release that the member runs, and the state that it announces.
+    pub version: Version,
     /// The member's side of a partition when it announced this profile, identified by the lowest id
     /// on that side. `None` if it knew of no partition.
     pub side: Option<NodeId>,
@@ -255,34 +252,10 @@ impl PartialOrd for Standing {
     }
 }
 
-/// Reads a version string without serde's two intermediate copies.
-fn shared<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<str>, D::Error> {
-    struct Text;
-
-    impl Visitor<'_> for Text {
-        type Value = Arc<str>;
-
-        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("a string")
-        }
-
-        fn visit_str<E>(self, text: &str) -> Result<Arc<str>, E> {
-            Ok(shared_version(text))
-        }
-    }
-
-    deserializer.deserialize_str(Text)
-}
-
 impl Profile {
     /// The member's id.
     pub fn id(&self) -> NodeId {
         self.name.id()
-    }
-
-    /// Parses the version. For a listed member, the roster already has the result.
-    pub(crate) fn announcement(&self) -> Announcement {
-        Announcement::parse(&self.version)
     }
 
     /// A minimal profile for a member of which only the name, address and version are stored.
@@ -317,10 +290,10 @@ impl Profile {
             && self.tags == before.tags
     }
 
-    /// Whether the tags satisfy [`tags_fit`] and the version string has at most 64 bytes. The
+    /// Whether the tags satisfy [`tags_fit`] and the encoded version has at most 128 bytes. The
     /// decoder rejects other profiles.
     pub fn is_within_bounds(&self) -> bool {
-        tags_fit(&self.tags) && self.version.len() <= 64
+        tags_fit(&self.tags) && self.version.is_within_bounds()
     }
 }
 

@@ -18,7 +18,7 @@ use crate::members::absentees::Absentees;
 use crate::model::config::Config;
 use crate::model::member::{Admission, Incarnation, Life, Profile, Standing, State};
 use crate::model::name::{NodeId, NodeName};
-use crate::model::release::Words;
+use crate::model::release::{AnnouncedState, Version};
 use crate::model::time::Instant;
 use crate::voting::Removal;
 use crate::wire::codec::{self, HEADER_BYTES, PACKET_BYTES_MAX, message_bytes};
@@ -70,12 +70,11 @@ pub(super) fn profile(identity: &Identity) -> Arc<Profile> {
     })
 }
 
-pub(super) fn worker_version() -> String {
-    let words = Words {
+pub(super) fn worker_version() -> Version {
+    Version::local(AnnouncedState {
         is_worker: true,
-        ..Words::default()
-    };
-    words.version()
+        ..AnnouncedState::default()
+    })
 }
 
 fn start(profile: &Profile, cluster_name: Arc<str>, memory: &Memory) -> Start {

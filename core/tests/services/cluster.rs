@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use convoke_core::release::Words;
+use convoke_core::release::{AnnouncedState, Version};
 use convoke_core::services::{
     Conflict, Gap, Key, KvChange, Message, Now, Output, Payload, Peer, Phase, Query, QueryReply,
     QueryUpdate, Record, Services, ServicesConfig, UserEvent, WriteId,
@@ -385,12 +385,12 @@ impl Cluster {
 
 impl Node {
     pub(crate) fn as_peer(&self) -> Peer {
-        let words = Words {
+        let state = AnnouncedState {
             holds_keys: self.announces_keys,
             is_new: self.is_new,
-            ..Words::default()
+            ..AnnouncedState::default()
         };
-        Peer::new(self.name.id(), self.instance, &words.version(), false).unwrap()
+        Peer::new(self.name.id(), self.instance, &Version::local(state), false).unwrap()
     }
 }
 

@@ -33,7 +33,7 @@ pub(crate) fn peers() -> [Peer; 2] {
     [("a@10.0.0.1", 1), ("b@10.0.0.2", 2)].map(|(name, random)| {
         let name: NodeName = name.parse().unwrap();
         let instance = Instance::new(NOW.wall_ms, random);
-        Peer::new(name.id(), instance, "0.3.0", false).unwrap()
+        Peer::new(name.id(), instance, &"0.3.0".into(), false).unwrap()
     })
 }
 

@@ -6,11 +6,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use convoke_core::release::AnnouncedState;
 use convoke_core::services::{
     Entry, Key, Message, Now, Output, Peer, QueryReply, Record, Services, ServicesConfig,
-    announced_version,
 };
-use convoke_core::{Instance, Instant, NodeName};
+use convoke_core::{Instance, Instant, NodeName, Version};
 
 use super::history::History;
 
@@ -47,7 +47,10 @@ pub(super) fn restore(index: usize, records: &[Record], seed: u64) -> Services {
     (config.tombstones_max, config.writers_max) = (2, 2);
     let mut services = Services::new(config, name(index), records.to_vec(), seed, START);
     let peers = (0..NAMES.len()).filter_map(|peer| {
-        let version = announced_version("0.3.0", peer == 0);
+        let version = Version::local(AnnouncedState {
+            holds_keys: peer == 0,
+            ..AnnouncedState::default()
+        });
         let instance = Instance::new(peer as u64 + 1, 0);
         Peer::new(name(peer).id(), instance, &version, false)
     });

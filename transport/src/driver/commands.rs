@@ -27,7 +27,7 @@ impl Driver {
                 // The second edit supersedes the first before either is sent.
                 self.local_state.withdrawal = withdrawal;
                 self.local_state.instances = instances;
-                self.engine.set_version(now, &self.local_state.version());
+                self.engine.set_version(now, self.local_state.version());
                 let set = self.engine.set_tags(now, tags);
                 self.drain();
                 answer(reply, set);
@@ -92,7 +92,7 @@ impl Driver {
             }
             Command::AnnounceKeys(keys) => {
                 self.local_state.keys = keys;
-                self.engine.set_version(now, &self.local_state.version());
+                self.engine.set_version(now, self.local_state.version());
             }
             Command::KeysStored(entries) => self.checkpointer.on_keys_stored(&self.engine, entries),
             Command::ListFormer(reply) => {

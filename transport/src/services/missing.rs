@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use convoke_core::NodeName;
-use convoke_core::services::{Phase, may_hold_keys};
+use convoke_core::services::Phase;
 use tokio::time::sleep;
 
 use super::error::ServiceError;
@@ -21,7 +21,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 impl Task {
     /// Notes the holders in `view`, whatever their state, unless the node has had the keys.
     pub(super) fn note_holders(&mut self, view: &View) {
-        let is_holder = |it: &MemberView| may_hold_keys(&it.profile().version);
+        let is_holder = |it: &MemberView| it.announced().holds_keys;
         let missing = &mut self.disk.notes.missing;
         // A node on loopback cannot have shared its keys with the members of other hosts.
         let is_remote = |it: &MemberView| it.name != view.local && !it.address.ip().is_loopback();

@@ -1,6 +1,6 @@
 //! Pins the words in a profile's version to releases 0.1.5 to 0.3.0.
 
-use convoke_core::release::{Announcement, Instances, Words};
+use convoke_core::release::{AnnouncedState, Instances, Version};
 
 use super::serving::{KeyState, LocalState, NotServing};
 use crate::harness::compatibility::golden::golden;
@@ -15,7 +15,7 @@ fn announced_versions_match_the_release() {
     ] {
         let released = String::from_utf8(golden(name)).unwrap();
         assert_eq!(
-            NotServing::of(Announcement::parse(&released)),
+            NotServing::of(Version::from(&*released).state()),
             Some(reason),
             "{name}"
         );
@@ -30,7 +30,7 @@ fn announced_versions_match_the_release() {
             ..LocalState::default()
         };
         let expected = released.replace("0.1.5", env!("CARGO_PKG_VERSION"));
-        assert_eq!(local_state.version(), expected);
+        assert_eq!(local_state.version().as_str(), expected);
     }
 }
 
@@ -46,9 +46,9 @@ fn the_versions_of_workers_match_the_release() {
         ),
     ] {
         let released = String::from_utf8(golden(name)).unwrap();
-        assert!(Announcement::parse(&released).words.is_worker, "{name}");
+        assert!(Version::from(&*released).state().is_worker, "{name}");
         assert_eq!(
-            NotServing::of(Announcement::parse(&released)),
+            NotServing::of(Version::from(&*released).state()),
             withdrawal,
             "{name}"
         );
@@ -62,7 +62,7 @@ fn the_versions_of_workers_match_the_release() {
             ..LocalState::default()
         };
         let expected = released.replace("0.1.6", env!("CARGO_PKG_VERSION"));
-        assert_eq!(local_state.version(), expected);
+        assert_eq!(local_state.version().as_str(), expected);
     }
 }
 
@@ -74,12 +74,13 @@ fn the_words_about_instances_match_the_release() {
         ("version.out1.keys", Instances::Withheld(true), true),
     ] {
         let released = String::from_utf8(golden(name)).unwrap();
-        let words = Words {
+        let state = AnnouncedState {
             instances,
             holds_keys,
-            ..Words::default()
+            ..AnnouncedState::default()
         };
-        assert_eq!(Announcement::parse(&released).words, words, "{name}");
-        assert_eq!(format!("0.3.0{words}"), released);
+        assert_eq!(Version::from(&*released).state(), state, "{name}");
+        let expected = released.replace("0.3.0", env!("CARGO_PKG_VERSION"));
+        assert_eq!(Version::local(state).as_str(), expected);
     }
 }

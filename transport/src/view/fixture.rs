@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use convoke_core::release::Announcement;
 use convoke_core::{ClusterId, Incarnation, Instance, Life, NodeName, Profile, Uncertainty};
 
 use super::members::Members;
@@ -102,8 +101,7 @@ impl History {
             is_serving: state.is_running() && serves(&profile),
             incarnation: Incarnation(rng.u64(1..9)),
             since: SystemTime::UNIX_EPOCH,
-            version: profile.version.clone(),
-            announcement: Announcement::parse(&profile.version),
+            version: profile.version.shared_release(),
             profile: Arc::new(profile),
         }
     }
@@ -111,7 +109,7 @@ impl History {
 
 /// Whether a member of a [`History`] should be in answers, by its state and the text of its version.
 pub(crate) fn should_serve(member: &MemberView) -> bool {
-    let mut words = member.profile.version.split('+');
+    let mut words = member.profile.version.as_str().split('+');
     member.state.is_running() && !words.any(|it| it == "maintenance" || it == "unready")
 }
 

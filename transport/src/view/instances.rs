@@ -75,7 +75,7 @@ impl Index {
 }
 
 fn word(member: &MemberView) -> Instances {
-    member.announcement.words.instances
+    member.announced().instances
 }
 
 fn replace_entries(set: &mut InstanceSet, members: [Option<&MemberView>; 2]) {

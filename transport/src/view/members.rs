@@ -189,7 +189,7 @@ fn is_running_worker(member: &MemberView) -> bool {
 }
 
 fn is_holder(member: &MemberView) -> bool {
-    member.state.is_running() && member.announcement.words.holds_keys
+    member.state.is_running() && member.announced().holds_keys
 }
 
 fn running_profile(member: &MemberView) -> Option<&Arc<Profile>> {
@@ -205,7 +205,6 @@ mod tests {
     use convoke_core::{Admission, Incarnation, Instance, Instant, Life, Member, Profile};
 
     use super::*;
-    use crate::view::Announcement;
     use crate::view::fixture::History;
 
     fn member(n: u32, standing: fn(Life) -> Standing) -> MemberView {
@@ -288,7 +287,6 @@ mod tests {
         for _ in 0..2000 {
             let mut member = member(rng.u32(..3), standings[rng.usize(..2)]);
             Arc::make_mut(&mut member.profile).version = versions[rng.usize(..3)].into();
-            member.announcement = Announcement::parse(&member.profile.version);
             let previous = members.get(&member.name).filter(|it| it.state.is_running());
             let previous = previous.map(|it| it.profile.clone());
             let returned = match rng.u8(..5) {
@@ -297,7 +295,7 @@ mod tests {
             };
             assert_eq!(returned, previous);
             let running = || members.unordered().filter(|it| it.state.is_running());
-            let holders = running().filter(|it| it.profile.version.ends_with("+keys"));
+            let holders = running().filter(|it| it.profile.version.as_str().ends_with("+keys"));
             assert_eq!(members.count(MemberState::Alive), running().count());
             assert_eq!(members.derived.holders, holders.count());
         }

@@ -11,7 +11,6 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use convoke_core::decision_log::Finding;
 use convoke_core::output::Keys;
-use convoke_core::release::Announcement;
 use convoke_core::{Engine, Event, Instant, NodeId, NodeName, Profile};
 use dashmap::DashMap;
 use tokio::sync::Notify;
@@ -284,7 +283,7 @@ impl Publisher {
         log(&self.local, &event, &change);
         self.counts.add(&event);
         if let Event::MemberJoined(member) = &event {
-            self.voter_joins += u64::from(!Announcement::parse(&member.version).words.is_worker);
+            self.voter_joins += u64::from(!member.version.state().is_worker);
         }
         self.events.push((event, change));
     }

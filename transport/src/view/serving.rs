@@ -1,11 +1,9 @@
-//! The one word by which a member tells the others that it is not serving.
-//!
-//! It travels in the profile's version: see [`Words`].
+//! Why a member is not serving, and the [`AnnouncedState`] in which the local node says so.
 
 use std::fmt;
 
 use convoke_core::Profile;
-use convoke_core::release::{Announcement, Instances, Pause, Status, Words};
+use convoke_core::release::{AnnouncedState, Instances, Pause, Status, Version};
 use strum::VariantArray;
 
 /// Why a running member is not serving, by its own account. If several reasons hold, it announces the
@@ -39,8 +37,8 @@ impl NotServing {
         }
     }
 
-    pub(super) fn of(member: Announcement) -> Option<Self> {
-        let status = member.words.status?;
+    pub(super) fn of(member: AnnouncedState) -> Option<Self> {
+        let status = member.status?;
         Self::ALL
             .iter()
             .copied()
@@ -49,11 +47,9 @@ impl NotServing {
 }
 
 /// Whether a running member with this profile serves. Owners and every answer by tag or service follow this.
-/// A failing check withdraws only its own tags.
 #[doc(hidden)]
 pub fn serves(profile: &Profile) -> bool {
-    let status = Announcement::parse(&profile.version).words.status;
-    !matches!(status, Some(Status::Maintenance | Status::Unready))
+    profile.version.state().is_serving()
 }
 
 impl fmt::Display for NotServing {
@@ -62,7 +58,7 @@ impl fmt::Display for NotServing {
     }
 }
 
-/// What decides the words in the local node's version.
+/// What decides the state that the local node announces.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LocalState {
     pub(crate) keys: KeyState,
@@ -72,7 +68,7 @@ pub(crate) struct LocalState {
     /// The opposite of [`Options::voter`](crate::Options::voter).
     pub(crate) is_worker: bool,
     pub(crate) pause: Pause,
-    /// See [`Words::is_new`].
+    /// See [`AnnouncedState::is_new`].
     pub(crate) is_new: bool,
 }
 
@@ -89,17 +85,17 @@ pub(crate) struct InstancesWord {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeyState {
     pub(crate) holds_keys: bool,
-    /// See [`Words::lacks_keys`].
+    /// See [`AnnouncedState::lacks_keys`].
     pub(crate) lacks_keys: bool,
     pub(crate) is_unready: bool,
 }
 
 impl LocalState {
-    pub(crate) fn version(self) -> String {
+    pub(crate) fn version(self) -> Version {
         let unready = self.keys.is_unready.then_some(NotServing::Unready);
         let reason = self.withdrawal.into_iter().chain(unready).min();
         let is_left_out = self.instances.is_early && !self.keys.is_unready;
-        let words = Words {
+        let state = AnnouncedState {
             instances: if is_left_out {
                 Instances::Tagged
             } else {
@@ -112,14 +108,13 @@ impl LocalState {
             lacks_keys: self.keys.lacks_keys,
             holds_keys: self.keys.holds_keys,
         };
-        words.version()
+        Version::local(state)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use convoke_core::Config;
-    use convoke_core::services::{may_hold_keys, release_of};
 
     use super::NotServing::{CheckFailing, Maintenance, Unready};
     use super::*;
@@ -150,16 +145,16 @@ mod tests {
                     ..LocalState::default()
                 }
                 .version();
-                assert_eq!(Announcement::parse(&version).words.is_worker, nonvoter);
-                assert_eq!(NotServing::of(Announcement::parse(&version)), expected);
-                assert_eq!(release_of(&version), env!("CARGO_PKG_VERSION"));
-                assert_eq!(may_hold_keys(&version), holds_keys);
+                assert_eq!(version.state().is_worker, nonvoter);
+                assert_eq!(NotServing::of(version.state()), expected);
+                assert_eq!(version.release(), env!("CARGO_PKG_VERSION"));
+                assert_eq!(version.state().holds_keys, holds_keys);
                 // Peers find this word only at the end.
-                assert_eq!(version.ends_with("+keys"), holds_keys);
+                assert_eq!(version.as_str().ends_with("+keys"), holds_keys);
             }
         }
         assert_eq!(
-            NotServing::of(Announcement::parse("0.2.0+resting+keys")),
+            NotServing::of(Version::from("0.2.0+resting+keys").state()),
             None
         );
     }

@@ -40,6 +40,6 @@ impl Grant {
 
     fn announces_keys(&self) -> bool {
         let mut members = self.message.members.iter();
-        members.any(|member| member.announcement().words.holds_keys)
+        members.any(|member| member.version.state().holds_keys)
     }
 }

@@ -10,7 +10,7 @@ use super::Roster;
 use crate::members::arrivals::Arrivals;
 use crate::model::member::{Fingerprint, Life, Member, Standing, State};
 use crate::model::name::NodeId;
-use crate::model::release::Announcement;
+use crate::model::release::AnnouncedState;
 use crate::model::time::Instant;
 use crate::wire::message::{Contact, Range};
 
@@ -46,12 +46,13 @@ impl Roster {
     }
 
     pub(crate) fn is_worker(&self, id: NodeId) -> bool {
-        self.announcement(id).words.is_worker
+        self.announced_state(id).is_worker
     }
 
-    /// A member's version, which was parsed when its profile arrived.
-    pub(crate) fn announcement(&self, id: NodeId) -> Announcement {
-        self.table.announcement(id).unwrap_or_default()
+    /// The state that a member announces, or the default for a node that is not listed.
+    pub(crate) fn announced_state(&self, id: NodeId) -> AnnouncedState {
+        self.member(id)
+            .map_or_default(|member| member.profile.version.state())
     }
 
     // ---- searches ----
@@ -75,10 +76,6 @@ impl Roster {
     pub(crate) fn healthy_ids(&self) -> impl Iterator<Item = NodeId> {
         let healthy = self.members().filter(|(_, member)| member.is_healthy());
         healthy.map(|(id, _)| id)
-    }
-
-    pub(crate) fn announcements(&self) -> impl Iterator<Item = (&Member, Announcement)> {
-        self.table.announcements()
     }
 
     pub(crate) fn arrivals(&self) -> &Arrivals {
@@ -133,6 +130,11 @@ impl Roster {
     /// The number of live members that ask not to become voters.
     pub(crate) fn workers(&self) -> usize {
         self.table.workers()
+    }
+
+    /// Whether a listed member announces keys, even one that has failed or left.
+    pub(crate) fn has_holder(&self) -> bool {
+        self.table.holders() > 0
     }
 
     /// Number of failed members.

@@ -134,7 +134,7 @@ impl Roster {
 
     /// Brings the record up to date with a member that has changed.
     pub(crate) fn record_change(&mut self, id: NodeId) {
-        if !self.record.has_workers && self.announcement(id).words.is_worker {
+        if !self.record.has_workers && self.is_worker(id) {
             self.record.has_workers = true;
             self.record.note_voters(true);
             let listed: Vec<_> = self.members().map(|(id, _)| id).collect();
@@ -161,16 +161,16 @@ impl Roster {
     }
 
     fn record_role(&mut self, id: NodeId) {
-        let announced = self.announcement(id);
         let member = self.table.get(id);
         let Some(member) = member.filter(|it| it.standing.state != State::Removed) else {
             return;
         };
         let voters = &mut self.record.voters;
         let known = voters.get(id).map(|it| it.admission);
-        let has_changed = if announced.words.is_worker {
+        let version = &member.profile.version;
+        let has_changed = if version.state().is_worker {
             voters.remove(id)
-        } else if announced.is_unknown() || known >= Some(member.standing.life.admission) {
+        } else if version.is_unknown() || known >= Some(member.standing.life.admission) {
             false
         } else {
             if known.is_none() && voters.count() >= VOTERS_MAX {

@@ -275,7 +275,7 @@ impl Services {
         }
     }
 
-    /// Whether this node's profile should [announce](crate::services::announced_version) keys.
+    /// Whether this node's profile should [announce](crate::release::AnnouncedState::holds_keys) keys.
     pub fn holds_keys(&self) -> bool {
         self.holder_ticks > 0
     }

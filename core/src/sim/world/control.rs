@@ -78,7 +78,7 @@ impl<P: Protocol> World<P> {
                 let identity = self.nodes[number].identity(now, &mut self.rng);
                 let mut profile = convoke::profile(&identity);
                 if !self.nodes[number].voter {
-                    Arc::make_mut(&mut profile).version = convoke::worker_version().into();
+                    Arc::make_mut(&mut profile).version = convoke::worker_version();
                 }
                 profile
             })

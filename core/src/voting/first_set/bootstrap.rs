@@ -38,7 +38,7 @@ impl Bootstrap {
     /// The condition that applies to `node`. A worker that waits for others forms no cluster. One that
     /// is to run alone does so, or a node that an operator joins to it would find no voter set.
     pub(crate) fn of(self, node: &Profile) -> Self {
-        match node.announcement().words.is_worker && self != Self::Alone {
+        match node.version.state().is_worker && self != Self::Alone {
             true => Self::JoinOnly,
             false => self.normalized(),
         }
@@ -131,7 +131,7 @@ impl Bootstrap {
     /// How many seeds or nodes `node` counts as. It may be listed twice: by name and by address.
     pub(in crate::voting) fn weight(&self, node: &Profile) -> usize {
         if self.listed() == 0 {
-            let is_worker = node.announcement().words.is_worker;
+            let is_worker = node.version.state().is_worker;
             return usize::from(!(matches!(self, Self::Expect(_)) && is_worker));
         }
         let seeds = self.seeds().iter();

@@ -32,7 +32,8 @@ fn lists_have_the_released_limits() {
 #[test]
 fn strings_have_the_released_limits() {
     let alive = |profile: Profile| Message::Rumor(Rumor::Alive(profile.into()));
-    assert_limit(64, |n| {
+    // Release 0.3.0 accepts 64 bytes, so no node sends more. The rest is room for a later release.
+    assert_limit(128, |n| {
         alive(Profile {
             version: "v".repeat(n).into(),
             ..profile()

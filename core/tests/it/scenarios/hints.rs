@@ -65,7 +65,7 @@ fn blocked_hints_and_disabled_hints_leave_detection_to_the_probes() {
 fn a_member_of_unknown_version_is_not_watched() {
     for (version, watchers) in [("", 0), ("0.3.0+keys", 4)] {
         let mut world = settled(1, 16, Config::lan());
-        world.tell(3, |engine, now| engine.set_version(now, version));
+        world.tell(3, |engine, now| engine.set_version(now, version.into()));
         world.run_for(s(2));
         kill(&mut world, 3);
         assert_eq!(hints(&world), watchers, "{version}");

@@ -3,7 +3,7 @@
 use std::assert_matches;
 
 use convoke_core::output::Keys;
-use convoke_core::release::Words;
+use convoke_core::release::{AnnouncedState, Version};
 use convoke_core::voting::{Bootstrap, NoQuorum};
 use convoke_core::{ClusterId, Config, Departure, DiscoveryStep, Hazard, Identity, Signal, State};
 
@@ -56,12 +56,12 @@ impl Fleet {
     }
 
     pub(super) fn store_key(&mut self, node: usize) {
-        let words = Words {
+        let state = AnnouncedState {
             holds_keys: true,
-            ..Words::default()
+            ..AnnouncedState::default()
         };
         (self.world).tell(node, |engine, now| {
-            engine.set_version(now, &words.version());
+            engine.set_version(now, Version::local(state));
         });
     }
 

@@ -7,7 +7,7 @@ use convoke_core::output::JoinError;
 use super::{World, s, settled};
 
 fn announce(world: &mut World, node: usize, version: &str) {
-    world.tell(node, |engine, now| engine.set_version(now, version));
+    world.tell(node, |engine, now| engine.set_version(now, version.into()));
 }
 
 fn is_refused_as_old(result: &Result<(), JoinError>) -> bool {

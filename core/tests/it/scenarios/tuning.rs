@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use convoke_core::Config;
 use convoke_core::config::Tuning;
-use convoke_core::release::{Pause, Words};
+use convoke_core::release::{AnnouncedState, Pause, Version};
 use convoke_core::sim::Health;
 
 use super::{World, ms, s, scaled, seeded};
@@ -112,13 +112,13 @@ fn mixed(seed: u64, defaults: usize) -> World {
     let mut world = seeded::new(seed);
     world.config = Config::lan().tuned(tuning).expect("it is possible");
     world.grow(4);
-    let words = Words {
+    let state = AnnouncedState {
         pause: Pause::of(&world.config),
-        ..Words::default()
+        ..AnnouncedState::default()
     };
     for node in 0..4 {
         world.tell(node, |engine, now| {
-            engine.set_version(now, &words.version());
+            engine.set_version(now, Version::local(state));
         });
     }
     world.config = Config::lan();

@@ -1,6 +1,6 @@
 //! Checks whether two nodes that trust each other can form a cluster, using the peer's hello.
 
-use convoke_core::release::Announcement;
+use convoke_core::Version;
 use convoke_core::remedy::{Circumstances, choose_a_cluster};
 
 use super::Check;
@@ -121,7 +121,7 @@ fn compare_versions(version: &str, protocol: &str, findings: &mut Findings) {
     let (theirs, ours) = (printable(version), env!("CARGO_PKG_VERSION"));
     if protocol.as_bytes() != GOSSIP_ALPN {
         other_version(protocol, findings);
-    } else if Announcement::parse(version).is_too_old() {
+    } else if Version::from(version).is_too_old() {
         findings.bad(
             Check::Version,
             format!("the peer runs {theirs}, which cannot share a cluster with {ours}"),

@@ -137,7 +137,7 @@ fn engine(
             .rpc_advertise_port
             .map_or(ports.sockets.bound.rpc.port(), NonZeroU16::get),
         instance: Instance::new(started_ms, u64::from_le_bytes(random())),
-        version: local_state.version().into(),
+        version: local_state.version(),
         tags: options.tags.clone(),
         cluster_name: options.cluster_name.as_str().into(),
         membership,

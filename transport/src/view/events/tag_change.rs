@@ -2,7 +2,6 @@
 //!
 //! Gossip does not carry the names of checks. A failing check is known by the tags that it withdraws.
 
-use convoke_core::release::Announcement;
 use convoke_core::{NodeName, Profile};
 
 use crate::view::NotServing;
@@ -54,10 +53,7 @@ impl TagChange {
 
 impl Reason {
     pub(crate) fn between(before: &Profile, after: &Profile) -> Option<Self> {
-        if before.version == after.version {
-            return None;
-        }
-        let cause = |profile: &Profile| NotServing::of(Announcement::parse(&profile.version));
+        let cause = |profile: &Profile| NotServing::of(profile.version.state());
         Self::of(cause(before), cause(after))
     }
 

@@ -116,7 +116,7 @@ async fn a_member_is_asked_only_after_a_change_and_one_that_does_not_answer_is_n
         .profile()
         .version
         .clone();
-    assert!(!version.contains("+out"), "{version}");
+    assert!(!version.as_str().contains("+out"), "{version}");
     cluster.faults().silence(node.rpc_address());
     expect(&nodes, &["api:9 passing", "web:80 passing"]).await;
 

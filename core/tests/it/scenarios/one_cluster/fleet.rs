@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use convoke_core::output::Keys;
-use convoke_core::release::Words;
+use convoke_core::release::{AnnouncedState, Version};
 use convoke_core::voting::Seed;
 use convoke_core::{
     ClusterId, Config, Departure, DiscoveryStep, Engine, Identity, Incarnation, Instant,
@@ -254,13 +254,13 @@ impl Fleet {
     }
 
     fn announce(&mut self, host: usize) {
-        let words = Words {
+        let state = AnnouncedState {
             is_worker: self.hosts[host].role >= self.plan.voters,
             holds_keys: self.hosts[host].disk.has_keys,
-            ..Words::default()
+            ..AnnouncedState::default()
         };
         (self.world).tell(host, |engine, now| {
-            engine.set_version(now, &words.version());
+            engine.set_version(now, Version::local(state));
         });
     }
 
