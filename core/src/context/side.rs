@@ -1,4 +1,7 @@
 //! The rank of the local node, and whether another node is in its cluster.
+//!
+//! A node's *side* is the members that it is in contact with: a whole cluster, one part of a partitioned
+//! cluster, or a group of new nodes. Its [`Rank`] says how much the node would lose by moving to another cluster.
 
 use std::time::Duration;
 
@@ -9,7 +12,7 @@ use crate::model::identity::{Identity, Rank, Side};
 use crate::model::name::NodeId;
 use crate::wire::message::{Claim, ClusterId};
 
-/// What the node says about its side.
+/// The rank and identity that the node states in its join requests and grants.
 pub(crate) fn own(cx: &Context<'_>) -> Side {
     let local = cx.local;
     if let Some(side) = local.provisional_side() {
@@ -39,7 +42,7 @@ pub(crate) fn own(cx: &Context<'_>) -> Side {
     }
 }
 
-/// The size that the node gives its side.
+/// The size that the node states for its side. It orders sides of equal rank and age.
 pub(crate) fn claim(cx: &Context<'_>) -> Claim {
     if !cx.local.is_forming() {
         Claim::Members(cx.size_on_wire())
@@ -50,7 +53,7 @@ pub(crate) fn claim(cx: &Context<'_>) -> Claim {
     }
 }
 
-/// An identity without keys or leases stays young until discovery has had the time to find an older one.
+/// A cluster without keys or leases stays young until discovery has had the time to find an older one.
 fn rank_of_member(cx: &Context<'_>, identity: Option<Identity>) -> Rank {
     let now_ms = cx.now.as_micros() / 1000;
     let age = identity.map(|it| Duration::from_millis(it.0.started_ms().abs_diff(now_ms)));
@@ -59,6 +62,7 @@ fn rank_of_member(cx: &Context<'_>, identity: Option<Identity>) -> Rank {
         // Programs that need no quorum have no operator to join two groups that have started apart.
         is_old && cx.config.quorum != QuorumRule::None
     } else {
+        // An operator who joined these nodes by command meant them to stay together.
         is_old || identity.is_none() || cx.local.has_joined_by_command()
     };
     if is_settled || cx.local.has_lease() || cx.roster.has_holder() {
@@ -68,8 +72,8 @@ fn rank_of_member(cx: &Context<'_>, identity: Option<Identity>) -> Rank {
     }
 }
 
-/// Whether a node that the local one does not list may draw it away.
-pub(crate) fn may_be_drawn(cx: &Context<'_>) -> bool {
+/// Whether the node may still move to another cluster without a command.
+pub(crate) fn is_unbound(cx: &Context<'_>) -> bool {
     own(cx).rank < Rank::Bound
 }
 

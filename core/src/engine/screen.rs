@@ -194,7 +194,7 @@ impl Engine {
         let is_from_cluster = identity.is_some();
         let have_identities = local.identity_tag().is_some() && is_from_cluster;
         // Members that still list the host's previous process do not dial a new node as their seed.
-        let may_be_drawn = (has_same_id && (have_identities || local.identity_tag().is_none()))
+        let may_move = (has_same_id && (have_identities || local.identity_tag().is_none()))
             || (is_from_cluster && local.is_forming());
         // `WrongCluster` marks this node as left there. With the same ID, a node without an identity may be about
         // to get that of the other, so it is too early to say that.
@@ -202,7 +202,7 @@ impl Engine {
             let answer = Message::WrongCluster(local.profile().instance);
             self.notify(now, from, Class::Datagram, answer);
         }
-        if may_be_drawn {
+        if may_move {
             self.ask_foreign_node(now, from);
         }
     }

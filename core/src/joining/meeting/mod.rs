@@ -257,6 +257,6 @@ pub(crate) fn yields_to(cx: &Context<'_>, from: &Contact, request: &JoinRequest)
         // A node that was started without discovery does not give up its cluster for one that has yet to form.
         && (cx.local.has_discovery() || theirs.rank > Rank::New)
         && Cause::Yielded.may_move(cx)
-        && side::may_be_drawn(cx)
+        && side::is_unbound(cx)
         && is_joinable(cx, &Target::Node(from.clone()))
 }

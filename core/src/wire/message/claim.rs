@@ -5,9 +5,9 @@
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Claim {
-    /// It has formed no cluster. No number of such nodes draws members out of one.
+    /// It has formed no cluster. A member never leaves its cluster for such nodes, however many they are.
     New,
-    /// It is new, but has entered a cluster with another id. Other new nodes do not draw it back.
+    /// It is new, but has entered a cluster with another id. It does not move back to other new nodes.
     Entered,
     /// It has this many live members.
     Members(u32),
