@@ -43,7 +43,7 @@
 //! let bootstrap = Bootstrap::Expect(3);
 //! let mut engine = Engine::with_voting(Config::lan(), start, stored_votes, bootstrap, seed, now);
 //!
-//! // Run this loop after every input.
+//! // Run this loop, and then `assess_contact`, after every input.
 //! let deadline = loop {
 //!     match engine.poll_output() {
 //!         Output::StoreVotes(revision) => {
@@ -57,6 +57,9 @@
 //!         output => println!("execute: {output:?}"),
 //!     }
 //! };
+//! if engine.assess_contact(now) {
+//!     println!("lookups of members must fail: {}", engine.is_contact_in_doubt());
+//! }
 //!
 //! // The node has no quorum until two of the three expected nodes have met.
 //! assert!(!engine.has_quorum());

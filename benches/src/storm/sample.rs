@@ -107,6 +107,7 @@ impl Sample {
                     to: Target::Node(to),
                     class,
                     packet,
+                    ..
                 }) => self.send(number, to, class, packet),
                 Output::Event(Event::MemberFailed { member, .. }) => {
                     self.false_failures += usize::from(!self.silent.contains(&member.name.id()));

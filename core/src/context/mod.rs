@@ -19,6 +19,7 @@ mod requests;
 pub(crate) mod side;
 pub mod stats;
 mod timers;
+mod update;
 
 use crate::context::decision_log::{DecisionLog, Finding, What};
 use crate::context::output::{Class, Event, MemberEvent, Output, Signal, Target, Transmit};
@@ -177,8 +178,24 @@ impl Context<'_> {
     }
 
     pub(crate) fn transmit(&mut self, to: Target, class: Class, messages: impl Into<Messages>) {
-        let packet = (self.local).packet(self.roster.fingerprint(), messages.into());
-        let transmit = Transmit { to, class, packet };
+        self.queue_packet(to, class, messages.into(), None);
+    }
+
+    #[inline]
+    fn queue_packet(
+        &mut self,
+        to: Target,
+        class: Class,
+        messages: Messages,
+        join_intent: Option<Intent>,
+    ) {
+        let packet = self.local.packet(self.roster.fingerprint(), messages);
+        let transmit = Transmit {
+            to,
+            class,
+            packet,
+            join_intent,
+        };
         self.outbox.push(Output::Transmit(transmit));
     }
 
@@ -222,7 +239,7 @@ impl Context<'_> {
             profile: self.local.profile().clone(),
             side: side::own(self),
         }));
-        self.transmit(target, Class::Reliable, [request]);
+        self.queue_packet(target, Class::Reliable, [request].into(), Some(intent));
         seq
     }
 

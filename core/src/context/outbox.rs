@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::context::output::Output;
+use crate::context::output::{Output, Update};
 use crate::model::name::NodeId;
 use crate::model::time::Instant;
 use crate::wire::message::Contact;
@@ -28,6 +28,17 @@ pub(crate) struct Outbox {
 impl Outbox {
     pub(crate) fn push(&mut self, output: Output) {
         self.queue.push_back(output);
+    }
+
+    /// Takes back the update about a member that the driver has not polled yet.
+    pub(crate) fn take_update(&mut self, id: NodeId) -> Option<Update> {
+        let mut outputs = self.queue.iter().enumerate();
+        let (position, update) = outputs.find_map(|(position, output)| match output {
+            Output::Updated(update) if update.after.id() == id => Some((position, update.clone())),
+            _ => None,
+        })?;
+        self.queue.remove(position);
+        Some(update)
     }
 
     pub(crate) fn mark_changed(&mut self, id: NodeId) {

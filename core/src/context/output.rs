@@ -9,6 +9,7 @@ use thiserror::Error;
 
 #[doc(hidden)]
 pub use super::event_kind::EventKind;
+pub use super::update::Update;
 pub use crate::members::membership::Membership;
 use crate::model::config::SplitBrain;
 use crate::model::member::{Life, Profile};
@@ -16,7 +17,7 @@ use crate::model::name::{NodeId, NodeName};
 use crate::model::time::Instant;
 use crate::voting::{Elections, Removal, VotePacket};
 use crate::wire::marker::MarkerPacket;
-pub use crate::wire::message::{Class, Target};
+pub use crate::wire::message::{Class, Intent, Target};
 use crate::wire::message::{Contact, Packet, Refusal};
 
 /// An action for the driver, from [`Engine::poll_output`](crate::Engine::poll_output).
@@ -36,6 +37,17 @@ pub enum Output {
     /// The result of [`Engine::member`](crate::Engine::member) for this id has changed. The member
     /// may no longer be listed.
     Changed(NodeId),
+    /// A running member, which may be this node, has changed its profile. For the tags of another member,
+    /// this follows the [`Event::TagsChanged`].
+    Updated(Update),
+    /// The events so far no longer add up to the member list, so an application that follows them must read
+    /// it again. When this node leaves or changes its cluster, its peers drop out without an event.
+    MembersReset,
+    /// The node now shares its keys and messages with other nodes than before: it has a new cluster ID, or
+    /// has entered a cluster whose keys take precedence over its own. This is the effect on its keys.
+    Moved(Keys),
+    /// Other members have declared this node failed. To them it was gone, even if it has refuted that since.
+    DeclaredFailed,
     /// Send a voting packet, encoded by [`codec::encode_vote`](crate::codec::encode_vote), as its
     /// [class](VotePacket::class) says. Quorum depends on it.
     Vote(Contact, Box<VotePacket>),
@@ -75,6 +87,8 @@ pub struct Transmit {
     pub class: Class,
     /// The packet, for [`codec::encode`](crate::codec::encode).
     pub packet: Packet,
+    /// Why the node asks to join, if the packet is a join request. A driver may pace those of discovery.
+    pub join_intent: Option<Intent>,
 }
 
 /// A change in the cluster, as this node sees it.

@@ -40,7 +40,7 @@ use std::time::Duration;
 use crate::context::Shared;
 use crate::context::decision_log::Finding;
 use crate::context::dial_budget::DialBudget;
-use crate::context::output::{Downed, Membership, Output, Partition, Signal, TagsError};
+use crate::context::output::{Downed, Membership, Output, Partition, Signal, TagsError, Update};
 use crate::context::stats::Stats;
 use crate::detector::Detector;
 use crate::gossip::anti_entropy::AntiEntropy;
@@ -124,6 +124,8 @@ pub struct Engine {
     declared: declared::Declared,
     is_leave_unconfirmed: bool,
     changes_of_cluster: u32,
+    /// Whether an [`Output::Changed`] was polled since the last [`Engine::assess_contact`].
+    has_unassessed_change: bool,
     dial_budget: DialBudget,
 }
 
@@ -172,6 +174,7 @@ impl Engine {
             declared: declared::Declared::default(),
             is_leave_unconfirmed: false,
             changes_of_cluster: 0,
+            has_unassessed_change: false,
             dial_budget: DialBudget::default(),
             shared,
         };
@@ -252,7 +255,13 @@ impl Engine {
             self.shared.local.set_profile(profile);
         } else if profile != **self.profile() {
             profile.life = profile.life.above(Incarnation(0));
+            // Edits between two polls are one update, so that tags and the reason for their change arrive together.
+            let unpolled = self.shared.outbox.take_update(profile.id());
+            let before = unpolled.map_or_else(|| self.profile().clone(), |update| update.before);
             self.announce(now, profile);
+            if let Some(update) = Update::between(before, self.profile()) {
+                self.shared.outbox.push(Output::Updated(update));
+            }
         }
     }
 
@@ -280,6 +289,7 @@ impl Engine {
         });
         if let Some(Output::Changed(id)) = output {
             self.shared.roster.record_change(id);
+            self.has_unassessed_change = true;
         }
         output.unwrap_or_else(|| self.poll_components())
     }

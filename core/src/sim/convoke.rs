@@ -188,9 +188,9 @@ impl Protocol for Engine {
 
     fn poll(&mut self, _now: Instant) -> Action<Packet> {
         match self.poll_output() {
-            Output::Transmit(Transmit { to, class, packet }) => {
-                Action::Transmit { to, class, packet }
-            }
+            Output::Transmit(Transmit {
+                to, class, packet, ..
+            }) => Action::Transmit { to, class, packet },
             Output::PortCheck(contact) => Action::PortCheck(contact),
             Output::Event(event) => Action::Event(event),
             // The other protocols remove nobody.

@@ -89,7 +89,10 @@ fn join(members: u32, byte_time: Duration) -> (Duration, usize) {
             "the join ends in time"
         );
         let (requests, deadline) = drain(&mut joiner, now);
-        for Transmit { to, class, packet } in requests {
+        for Transmit {
+            to, class, packet, ..
+        } in requests
+        {
             let Target::Node(peer) = to else { continue };
             cluster.handle_packet(Instant::ORIGIN, &me, class, packet);
             for reply in drain(&mut cluster, Instant::ORIGIN).0 {

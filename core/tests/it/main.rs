@@ -6,6 +6,7 @@ mod allocations;
 mod codec;
 mod large_join;
 mod messages;
+mod outputs;
 mod precedence;
 mod reconcile;
 mod scenarios;

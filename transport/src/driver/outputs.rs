@@ -4,20 +4,18 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use convoke_core::message::Refusal;
-use convoke_core::output::{JoinError, Keys};
+use convoke_core::output::{Intent, JoinError, Keys};
 use convoke_core::remedy::{self, Circumstances};
 use convoke_core::voting::Removal;
 use convoke_core::{Class, Event, Instant, NodeId, Output, Signal, Target, Transmit, codec};
 
 use super::Driver;
 use crate::driver::callbacks::Call;
-use crate::driver::joining::is_request_of_join;
 use crate::links::crash_hints::check_host;
 use crate::links::quic::link::Close;
 use crate::links::shared::command::LeaveEnd;
 use crate::links::shared::input::Input;
 use crate::net::failure::{Cause, Failure};
-use crate::seeds::dials::is_request_of_discovery;
 
 /// How long connections to a departed member stay open for packets in transit.
 const LINGER_MIN: Duration = Duration::from_millis(500);
@@ -38,21 +36,17 @@ impl Driver {
         let mut elections = None;
         loop {
             match self.engine.poll_output() {
-                Output::Transmit(Transmit { to, packet, .. })
-                    if is_request_of_discovery(&packet) =>
-                {
-                    self.ask_seed(now, to, packet);
-                }
-                Output::Transmit(Transmit { to, packet, .. }) if is_request_of_join(&packet) => {
-                    self.ask_to_join(now, to, &packet);
-                }
-                Output::Transmit(Transmit { to, class, packet }) => {
-                    self.transmit(now, to, class, codec::encode(&packet));
-                }
+                Output::Transmit(transmit) => self.on_transmit(now, transmit),
                 Output::PortCheck(contact) => {
                     self.dials.expect_silence(now);
                     self.checker.check_port(contact);
                 }
+                // The `Output::Updated` that follows also has the previous tags.
+                Output::Event(Event::TagsChanged(_)) => {}
+                Output::Updated(update) => self.publisher.on_updated(update),
+                Output::MembersReset => self.publisher.on_members_reset(),
+                Output::Moved(keys) => self.publisher.on_moved(keys),
+                Output::DeclaredFailed => self.publisher.on_declared_failed(&self.engine),
                 Output::Event(event) => self.on_event(now, event),
                 Output::Signal(signal) => self.on_signal(signal, &mut ended),
                 Output::Changed(id) => {
@@ -86,7 +80,7 @@ impl Driver {
         if has_changed {
             self.observer.watch(&self.engine.watched(now));
         }
-        if (has_changed || self.engine.is_contact_in_doubt()) && self.engine.assess_contact(now) {
+        if self.engine.assess_contact(now) {
             self.publisher.on_whole_changed();
         }
         if self.absent.due.is_some_and(|due| due <= now) {
@@ -114,6 +108,20 @@ impl Driver {
         }
         let removals = self.replies.take_removals(&removals);
         self.end_removals(removals);
+    }
+
+    fn on_transmit(&mut self, now: Instant, transmit: Transmit) {
+        let Transmit {
+            to,
+            class,
+            packet,
+            join_intent,
+        } = transmit;
+        match join_intent {
+            Some(Intent::Discovered) => self.ask_seed(now, to, packet),
+            Some(Intent::Explicit) => self.ask_to_join(now, to, &packet),
+            Some(Intent::Return) | None => self.transmit(now, to, class, codec::encode(&packet)),
+        }
     }
 
     fn end_leave(&mut self) {
@@ -192,7 +200,6 @@ impl Driver {
             Signal::Resume(change) => self.caller.call(Call::Resume(change)),
             Signal::Down(down) => self.caller.call(Call::Down(down)),
             Signal::Entered(keys) => {
-                self.publisher.on_entered(keys);
                 self.absent.overflow.take_if(|_| keys > Keys::Merged);
                 let holds_keys = self.local_state.keys.holds_keys;
                 self.checkpointer.on_entered(&self.engine, keys, holds_keys);

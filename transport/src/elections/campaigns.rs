@@ -64,8 +64,7 @@ impl Campaigns {
     /// its lease has expired elsewhere, as while the host was paused together with its clock.
     fn is_undisturbed(&self, before: &View) -> bool {
         let view = self.published.view.load();
-        (view.cluster_id, view.entries) == (before.cluster_id, before.entries)
-            && !view.hazards().contains(&Hazard::Withdrawn)
+        view.moves == before.moves && !view.hazards().contains(&Hazard::Withdrawn)
     }
 
     pub(crate) fn new(

@@ -35,7 +35,7 @@ impl Node {
     /// Like [`Node::join`], but an incomplete join has a report instead of an error.
     #[doc(hidden)]
     pub async fn join_with_report(&self, peer: &Peer) -> Result<JoinReport, JoinError> {
-        let earlier_joins = self.view().entries.replaced;
+        let earlier_joins = self.view().moves.entries.replaced;
         let JoinEnd { result, former } = self.run_join(peer).await?;
         let keys = match result {
             Ok(_) | Err(output::JoinError::Incomplete(_)) => result,

@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use convoke_core::dial_policy::{STARTING_MAX, STARTING_TIME};
-use convoke_core::message::{Intent, Message};
+use convoke_core::message::Message;
 use convoke_core::{Instant, Packet, Target};
 
 /// This many requests in a row never wait. It covers the usual lists of static seeds.
@@ -105,8 +105,4 @@ impl SeedDials {
             .take(STARTING_MAX)
             .collect()
     }
-}
-
-pub(crate) fn is_request_of_discovery(packet: &Packet) -> bool {
-    matches!(packet.messages.first(), Some(Message::JoinRequest(request)) if request.intent == Intent::Discovered)
 }

@@ -167,7 +167,7 @@ impl Links {
     ) {
         let view = self.view();
         // The services have yet to follow the node into its new cluster.
-        if view.entries != entries {
+        if view.moves.entries != entries {
             return;
         }
         let bytes = link::encode(cluster, &view, message);

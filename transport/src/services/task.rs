@@ -9,6 +9,7 @@ use std::future::pending;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
+use convoke_core::output::Keys;
 use convoke_core::services::{
     Key, KvChange, Lifecycle, Message, Now, Output, Payload, Phase, Query, QueryId, QueryReply,
     QueryUpdate, Rejected, Services, UserEvent,
@@ -36,7 +37,7 @@ use crate::storage::kv_backup::Backup;
 use crate::storage::missing_keys::MissingKeys;
 use crate::view::running::Running;
 use crate::view::serving::KeyState;
-use crate::view::{Entries, MemberState, MemberView, View};
+use crate::view::{MemberState, MemberView, Moves, View};
 
 /// Inputs that are handled between two yields.
 const BATCH_MAX: usize = 64;
@@ -81,7 +82,8 @@ pub(super) struct Task {
     pub(super) replacements: Replacements,
     pub(super) links: Arc<Links>,
     cluster: ClusterId,
-    entries: Entries,
+    /// The moves between clusters that the task has followed.
+    moves: Moves,
     /// The write that stores the keys as the latest entry has left them.
     entering: Option<Flush>,
     /// Whether the node has yet to belong to any cluster.
@@ -125,7 +127,7 @@ impl Task {
             replacements: Replacements::default(),
             links,
             cluster: view.cluster_id(),
-            entries: view.entries,
+            moves: view.moves,
             entering: None,
             is_new: is_new(&view),
             members_of: Weak::new(),
@@ -191,7 +193,7 @@ impl Task {
                 shared.submit(DriverInput::Command(announce)).await;
             }
             if (self.entering.take_if(|write| write.has_succeeded())).is_some() {
-                let stored = Command::KeysStored(self.entries);
+                let stored = Command::KeysStored(self.moves.entries);
                 shared.submit(DriverInput::Command(stored)).await;
             }
             let due = wake.into_iter().chain(self.fetch.due()).min();
@@ -311,7 +313,7 @@ impl Task {
 
     /// Drops the key-value state, except for the keys that this node owns, and keeps a backup.
     pub(super) fn clear_kv(&mut self) {
-        let count = self.entries.replaced;
+        let count = self.moves.entries.replaced;
         if let Some(former) = self.machine.clear_kv(self.now()) {
             self.disk.back_up(self.replacements.push(count, former));
         }
@@ -398,26 +400,16 @@ impl Task {
         if Weak::as_ptr(&self.members_of) == Arc::as_ptr(&view) {
             return true;
         }
-        let has_moved = (self.cluster, self.entries) != (view.cluster_id(), view.entries);
-        if has_moved {
-            self.change_cluster();
-            self.running = Running::default();
-            self.disk.on_moved();
-            self.disk.notes.missing.holders.clear();
-            let before = std::mem::replace(&mut self.entries, view.entries);
-            self.cluster = view.cluster_id();
-            if before.replaced != self.entries.replaced {
-                self.clear_kv();
-            } else if before.demoted != self.entries.demoted {
-                self.demote_kv();
-            }
-            self.disk.flush();
+        let moved = view.moves.since(self.moves);
+        if let Some(keys) = moved {
+            self.follow_move(&view, keys);
         }
         self.links.retire();
         self.is_new &= is_new(&view);
         let has_reached = view.uncertainty != Some(Uncertainty::NotReached);
         let outline = (view.quorum() && has_reached, view.size() > 1);
-        if !is_due && !has_moved && (outline, has_reached) == (self.outline, self.has_reached) {
+        if !is_due && moved.is_none() && (outline, has_reached) == (self.outline, self.has_reached)
+        {
             return false;
         }
         self.uncertainty = view.lookup_uncertainty();
@@ -434,6 +426,22 @@ impl Task {
         self.members_due = self.now().instant + MEMBERS_INTERVAL;
         (self.members_of, self.outline) = (Arc::downgrade(&view), outline);
         true
+    }
+
+    /// Follows the node into the cluster of `view`, with this effect on its keys.
+    fn follow_move(&mut self, view: &View, keys: Keys) {
+        self.change_cluster();
+        self.running = Running::default();
+        self.disk.on_moved();
+        self.disk.notes.missing.holders.clear();
+        self.moves = view.moves;
+        self.cluster = view.cluster_id();
+        if keys == Keys::Replaced {
+            self.clear_kv();
+        } else if keys == Keys::Demoted {
+            self.demote_kv();
+        }
+        self.disk.flush();
     }
 
     /// Moves the state machine to the new cluster. A node that enters its first cluster keeps its user
@@ -466,7 +474,8 @@ impl Task {
         while let Some(output) = self.machine.poll_output() {
             match output {
                 Output::Send(to, message) => {
-                    self.links.send(to, (self.cluster, self.entries), &message);
+                    self.links
+                        .send(to, (self.cluster, self.moves.entries), &message);
                 }
                 Output::Kv(change) => self.on_change(&change),
                 Output::Store => drop(self.disk.flush()),

@@ -38,7 +38,7 @@ impl History {
             changes: Default::default(),
             identity: None,
             stated: Default::default(),
-            entries: Default::default(),
+            moves: Default::default(),
         };
         let rng = fastrand::Rng::with_seed(seed);
         Self { rng, view }

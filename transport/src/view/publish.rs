@@ -2,7 +2,6 @@
 //!
 //! A view is published before the notices that it reflects, and only the driver publishes.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,8 +9,8 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use convoke_core::decision_log::Finding;
-use convoke_core::output::Keys;
-use convoke_core::{Engine, Event, Instant, NodeId, NodeName, Profile};
+use convoke_core::output::{Keys, Update};
+use convoke_core::{Engine, Event, Instant, NodeId, NodeName};
 use dashmap::DashMap;
 use tokio::sync::Notify;
 
@@ -19,11 +18,11 @@ use crate::host::runtime::clock::Clock;
 use crate::net::network::Network;
 use crate::setting_names::Setting;
 use crate::view::changes::Changes;
-use crate::view::events::{Notice, Notices, Reason, Subscriptions, TagChange};
+use crate::view::events::{Notice, Notices, Subscriptions, TagChange};
 use crate::view::members::Members;
 use crate::view::stats::{EventCounts, NodeStats};
 use crate::view::withheld::HeldInstances;
-use crate::view::{Down, Entries, MemberView, Partition, View, serves};
+use crate::view::{Down, MemberView, Moves, Partition, View};
 
 /// How often the counters are published and the system clock is checked for a step.
 const STATS_INTERVAL: Duration = Duration::from_secs(1);
@@ -74,20 +73,16 @@ pub(crate) struct Publisher {
     local: NodeName,
     members: Members,
     changes: Changes,
-    /// The engine's count of this node's failures, as far as `changes` has them.
-    declared_failed: u64,
     /// Shared between views until it changes, because it can list half of the members.
     partition: Option<Arc<Partition>>,
     blocked_peers: Arc<[NodeName]>,
     changed: bool,
     /// Whether the published view names the owners of keys.
     is_certain: bool,
-    entries: Entries,
+    moves: Moves,
     events: Vec<(Event, TagChange)>,
-    /// The profile in each member's latest [`Event::TagsChanged`] since the last publication.
-    retagged: BTreeMap<NodeId, Arc<Profile>>,
-    /// The members that have begun or ceased to run since the last publication.
-    flipped: Vec<NodeId>,
+    /// Whether subscribers must read the next view, because the events do not add up to it.
+    is_reset: bool,
     counts: EventCounts,
     voter_joins: u64,
     seq: u64,
@@ -125,7 +120,7 @@ impl Publisher {
             changes: Changes::default(),
             identity: engine.identity(),
             stated: engine.packet(Vec::new()).identity,
-            entries: Entries::default(),
+            moves: Moves::default(),
         };
         let (notices, subscriptions) = Notices::new();
         let published = Arc::new(Published {
@@ -147,15 +142,13 @@ impl Publisher {
             local,
             members: Members::new(),
             changes: Changes::default(),
-            declared_failed: 0,
             partition: None,
             blocked_peers: Arc::default(),
             changed: true,
             is_certain: engine.uncertainty().is_none() && engine.has_quorum(),
-            entries: Entries::default(),
+            moves: Moves::default(),
             events: Vec::new(),
-            retagged: BTreeMap::new(),
-            flipped: Vec::new(),
+            is_reset: false,
             counts: EventCounts::default(),
             voter_joins: 0,
             seq: 0,
@@ -196,51 +189,30 @@ impl Publisher {
         };
         let after = member.filter(|it| it.is_present()).map(|it| &it.profile);
         self.changes.note(before.as_ref(), after);
-        if let (Some(before), Some(after)) = (&before, after) {
-            self.on_renewed(before, after);
-        }
-        if before.is_some() != after.is_some() {
-            self.flipped.push(id);
-        }
         if id == self.local.id() {
             self.partition = self.partition(engine);
-            // To the others, this node was gone and has returned.
-            let failures = engine.stats().declared_failed;
-            if std::mem::replace(&mut self.declared_failed, failures) != failures {
-                self.changes.note(None, after);
-            }
         }
     }
 
-    /// Reports what the engine does not: it has events only for the restarts and the new tags of other members.
-    fn on_renewed(&mut self, before: &Arc<Profile>, after: &Arc<Profile>) {
-        if Arc::ptr_eq(before, after) || before.instance != after.instance {
-            return;
-        }
-        if before.tags != after.tags {
-            if after.name == self.local {
-                self.on_event(Event::TagsChanged(after.clone()));
-            }
-        } else if !after.tags.is_empty()
-            && (serves(before), before.address) != (serves(after), after.address)
-        {
-            self.on_event(Event::TagsChanged(after.clone()));
-        } else if Reason::between(before, after).is_some() {
-            // No answer by tag changes, so there is no event.
-            TagChange::between(before, after).log(&self.local, after);
+    /// Records that this node, as the others see it, was gone and has returned.
+    pub(crate) fn on_declared_failed(&mut self, engine: &Engine) {
+        let local = engine.member(self.local.id()).filter(|it| it.is_present());
+        self.changes.note(None, local.map(|it| &it.profile));
+        self.changed = true;
+    }
+
+    pub(crate) fn on_updated(&mut self, update: Update) {
+        let change = TagChange::between(&update.before, &update.after);
+        if update.affects_lookups {
+            self.queue(Event::TagsChanged(update.after), change);
+        } else {
+            // An event would run the handlers of every node, although no answer has changed.
+            change.log(&self.local, &update.after);
         }
     }
 
-    /// Compares a profile with the last one that subscribers have been told of.
-    fn tag_change(&mut self, after: &Arc<Profile>) -> TagChange {
-        let queued = self.retagged.insert(after.id(), after.clone());
-        let view = self.published.view.load();
-        let published = view.member(&after.name).map(MemberView::profile);
-        match (&queued, published) {
-            (Some(before), _) => TagChange::between(before, after),
-            (None, Some(before)) => TagChange::between(before, after),
-            (None, None) => TagChange::default(),
-        }
+    pub(crate) fn on_members_reset(&mut self) {
+        self.is_reset = true;
     }
 
     /// The active partition. The engine reports a change to it as a change to the local member.
@@ -259,8 +231,8 @@ impl Publisher {
         self.changed = true;
     }
 
-    pub(crate) fn on_entered(&mut self, keys: Keys) {
-        self.entries.count(keys);
+    pub(crate) fn on_moved(&mut self, keys: Keys) {
+        self.moves.record(keys);
         self.changed = true;
     }
 
@@ -275,11 +247,11 @@ impl Publisher {
 
     /// Queues an event, which is delivered after the view that reflects it.
     pub(crate) fn on_event(&mut self, event: Event) {
+        self.queue(event, TagChange::default());
+    }
+
+    fn queue(&mut self, event: Event, change: TagChange) {
         self.changed = true;
-        let change = match &event {
-            Event::TagsChanged(profile) => self.tag_change(profile),
-            _ => TagChange::default(),
-        };
         log(&self.local, &event, &change);
         self.counts.add(&event);
         if let Event::MemberJoined(member) = &event {
@@ -298,16 +270,11 @@ impl Publisher {
         if is_due {
             self.refresh_blocked_peers(engine);
         }
-        let mut has_left_members = false;
         if std::mem::take(&mut self.changed) {
             let is_certain = engine.uncertainty().is_none() && engine.has_quorum();
             let was_certain = std::mem::replace(&mut self.is_certain, is_certain);
             self.changes.upsets += u64::from(was_certain != is_certain);
             let before = self.published.view.swap(Arc::new(self.view(engine)));
-            // Failed and left members also drop out of the view without an event.
-            has_left_members = (before.cluster_id != engine.membership().cluster
-                || before.entries != self.entries)
-                && before.unordered_members().nth(1).is_some();
             log_hazards(&before, engine);
             self.published
                 .discovery
@@ -319,8 +286,6 @@ impl Publisher {
             let findings = engine.findings().cloned().collect();
             self.published.findings.store(Arc::new(findings));
         }
-        let is_reset = !self.events_explain_view() || has_left_members;
-        self.retagged.clear();
         for (event, change) in self.events.drain(..) {
             self.seq += 1;
             let notice = Notice {
@@ -332,7 +297,7 @@ impl Publisher {
             };
             self.notices.send(notice);
         }
-        if is_reset {
+        if std::mem::take(&mut self.is_reset) {
             self.notices.reset();
         }
         self.events.shrink_to(EVENTS_ROOM);
@@ -354,31 +319,6 @@ impl Publisher {
                 ..NodeStats::default()
             }));
         }
-    }
-
-    /// Whether a subscriber that applies the queued events has the same running members as the view.
-    fn events_explain_view(&mut self) -> bool {
-        if self.flipped.is_empty() && self.events.is_empty() {
-            return true;
-        }
-        let runs = |id| (self.members.by_id(id)).is_some_and(|it| it.state.is_running());
-        // Each flip, undone, leads back to what the subscriber has now.
-        let mut told = BTreeMap::new();
-        for id in std::mem::take(&mut self.flipped) {
-            *told.entry(id).or_insert_with(|| runs(id)) ^= true;
-        }
-        for (event, _) in &self.events {
-            match event {
-                Event::MemberJoined(member) => told.insert(member.id(), true),
-                Event::MemberFailed { member, .. }
-                | Event::MemberLeft(member)
-                | Event::MemberRemoved(member)
-                | Event::MemberForgotten(member) => told.insert(member.name.id(), false),
-                _ => None,
-            };
-        }
-        told.into_iter()
-            .all(|(id, is_running)| runs(id) == is_running)
     }
 
     fn down(&self, engine: &Engine) -> Option<Down> {
@@ -412,7 +352,7 @@ impl Publisher {
             changes: self.changes.clone(),
             identity: engine.identity(),
             stated: engine.packet(Vec::new()).identity,
-            entries: self.entries,
+            moves: self.moves,
         }
     }
 }

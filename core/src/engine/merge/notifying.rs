@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use crate::context::Timer;
-use crate::context::output::{Event, MemberEvent};
+use crate::context::output::{Event, MemberEvent, Output, Update};
 use crate::engine::Engine;
 use crate::gossip::dissemination::Cause;
-use crate::model::member::{Instance, State};
+use crate::model::member::{Instance, Profile, State};
 use crate::model::name::NodeId;
 use crate::model::time::Instant;
 
@@ -62,7 +62,7 @@ impl Engine {
         id: NodeId,
         was_suspected: bool,
         restarted: bool,
-        retagged: bool,
+        previous: Arc<Profile>,
     ) {
         let cx = &mut self.shared.at(now);
         let member = cx.roster.member(id).expect("it was just renewed");
@@ -77,8 +77,12 @@ impl Engine {
             let name = profile.name.clone();
             cx.emit(Event::MemberRefuted(MemberEvent { name, life }));
         }
-        if retagged && !restarted {
-            cx.emit(Event::TagsChanged(profile.clone()));
+        // A new process has joined with its whole profile, which is no update of the old one's.
+        if !restarted && let Some(update) = Update::between(previous, profile) {
+            if update.before.tags != update.after.tags {
+                cx.emit(Event::TagsChanged(profile.clone()));
+            }
+            self.shared.outbox.push(Output::Updated(update));
         }
         if still_suspected {
             self.shared.roster.set_suspected(now, id, true);

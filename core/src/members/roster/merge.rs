@@ -41,8 +41,8 @@ pub(crate) enum Transition {
         was_suspected: bool,
         /// It is a different process.
         restarted: bool,
-        /// Its tags changed.
-        retagged: bool,
+        /// The profile that it had.
+        previous: Arc<Profile>,
     },
     Failed(Change),
     Left(Change),
@@ -160,7 +160,7 @@ impl Roster {
             return Transition::Renewed {
                 was_suspected: before.suspected,
                 restarted,
-                retagged: profile.tags != before.profile.tags,
+                previous: before.profile,
             };
         }
         self.apply_standing(now, id, standing)

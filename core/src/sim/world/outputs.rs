@@ -80,6 +80,11 @@ impl<P: Protocol> World<P> {
             }
             // The simulator reads the state to store from the engine, and keeps no log.
             Output::StoreVotes(_) | Output::StoreReaped { .. } | Output::Elsewhere(_) => {}
+            // These serve views and services, which a simulated process does not have.
+            Output::Updated(_)
+            | Output::MembersReset
+            | Output::Moved(_)
+            | Output::DeclaredFailed => {}
             // Each of these has an `Action` of its own, or is not recorded.
             Output::Transmit(_)
             | Output::PortCheck(_)

@@ -52,7 +52,7 @@ impl TagChange {
 }
 
 impl Reason {
-    pub(crate) fn between(before: &Profile, after: &Profile) -> Option<Self> {
+    fn between(before: &Profile, after: &Profile) -> Option<Self> {
         let cause = |profile: &Profile| NotServing::of(profile.version.state());
         Self::of(cause(before), cause(after))
     }
