@@ -12,6 +12,9 @@
 //!
 //! A write fails after [`TIMEOUT`] in which no peer has stored anything. On a narrow link, it can take longer
 //! than that to reach a peer, so the time begins again while the driver reports that data is flowing.
+//!
+//! One disk is enough in two cases. A node that has quorum and no running peer confirms a write at once. Under
+//! a quorum rule that one node meets, it asks its peers as usual, and confirms the write even if none answers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,6 +23,7 @@ use super::context::{Context, Seen, covers};
 use super::kv::{Dot, Replica};
 use super::output::Output;
 use super::wire::Body;
+use crate::model::config::QuorumRule;
 use crate::model::name::NodeId;
 use crate::model::time::Instant;
 
@@ -45,6 +49,8 @@ pub(super) struct Confirmations {
     preferred: Option<NodeId>,
     /// Whether the node has quorum and no running peer, so that its own disk is all that there is.
     is_alone: bool,
+    /// Whether a write succeeds even if no peer stores it.
+    is_copy_optional: bool,
     /// The node's writes since it last had no keys.
     written: usize,
     /// Those of them that have needed a peer since the last confirmation.
@@ -79,6 +85,11 @@ struct Request {
 }
 
 impl Confirmations {
+    pub(super) fn set_quorum_rule(&mut self, rule: QuorumRule) {
+        // Under such a rule every side may write, also a node that has yet to notice that it is alone.
+        self.is_copy_optional = rule.is_met_alone();
+    }
+
     /// Call for each write, also for one that needs no second copy.
     pub(super) fn on_write(&mut self) {
         self.written += 1;
@@ -94,8 +105,8 @@ impl Confirmations {
         self.written > 0 && self.unconfirmed == self.written && !self.is_alone
     }
 
-    pub(super) fn add(&mut self, now: Instant, write: Dot, is_required: bool) -> WriteId {
-        self.unconfirmed += usize::from(is_required);
+    pub(super) fn add(&mut self, now: Instant, write: Dot) -> WriteId {
+        self.unconfirmed += usize::from(!self.is_copy_optional);
         let wait = self.wait.get_or_insert_with(|| Wait {
             writes: BTreeMap::new(),
             is_unasked: true,
@@ -169,14 +180,14 @@ impl Confirmations {
         }
     }
 
-    /// Fails every write, because the node is no longer in the cluster that it was for.
+    /// Ends the wait of every write, because the node is no longer in the cluster that it was for.
     pub(super) fn abandon(&mut self, cx: &mut Context) {
         if let Some(mut wait) = self.wait.take() {
-            wait.fail(cx, |_| true);
+            wait.give_up(cx, self.is_copy_optional, |_| true);
         }
     }
 
-    /// Fails the late writes, and repeats the request if that is due. Call it after the broadcast.
+    /// Ends the wait of the late writes, and repeats the request if that is due. Call it after the broadcast.
     pub(super) fn poll(&mut self, cx: &mut Context) {
         let Some(wait) = &mut self.wait else {
             return;
@@ -185,7 +196,9 @@ impl Confirmations {
         let progress_at = wait.progress_at;
         // The writes began in their order, so none is late unless the first is.
         if wait.expiry().is_some_and(|at| at <= now) {
-            wait.fail(cx, |began| expiry(began, progress_at) <= now);
+            wait.give_up(cx, self.is_copy_optional, |began| {
+                expiry(began, progress_at) <= now
+            });
         }
         if wait.writes.is_empty() {
             self.wait = None;
@@ -237,11 +250,19 @@ impl Wait {
         );
     }
 
-    /// Gives up the writes that began at these times.
-    fn fail(&mut self, cx: &mut Context, is_late: impl Fn(Instant) -> bool) {
+    /// Stops waiting for the writes that began at these times.
+    fn give_up(
+        &mut self,
+        cx: &mut Context,
+        is_copy_optional: bool,
+        is_late: impl Fn(Instant) -> bool,
+    ) {
         for (write, _) in self.writes.extract_if(.., |_, began| is_late(*began)) {
-            let asked = self.asked.iter().copied().collect();
-            cx.emit(Output::Unconfirmed(WriteId(write), asked));
+            cx.emit(if is_copy_optional {
+                Output::Confirmed(WriteId(write))
+            } else {
+                Output::Unconfirmed(WriteId(write), self.asked.iter().copied().collect())
+            });
         }
     }
 

@@ -35,7 +35,7 @@ pub enum Output {
     Progress(QueryId, QueryUpdate),
     /// A peer is waiting for this node to store its key-value state.
     Store,
-    /// A peer has stored this write, or the node has quorum and no running peer.
+    /// A peer has stored this write, or this node's disk is enough.
     #[doc(hidden)]
     Confirmed(WriteId),
     /// None of these peers has confirmed this write in time. It may still spread.

@@ -21,7 +21,7 @@ pub(super) struct SoleCopy {
     /// The writes that the node's former cluster confirmed before the node left it, while it stays alone.
     left_behind: Option<Seen>,
     /// Whether the node has started with writes that no member is known to have.
-    has_unshared_past: bool,
+    has_unshared_stored_writes: bool,
     /// Whether a peer has ended since another was last seen to have all writes. It may have handed its
     /// writes to this node alone.
     has_lost_peer: bool,
@@ -44,7 +44,7 @@ impl SoleCopy {
             handoff: None,
             confirmed: None,
             left_behind: None,
-            has_unshared_past: has_stored_writes,
+            has_unshared_stored_writes: has_stored_writes,
             has_lost_peer: false,
         }
     }
@@ -72,10 +72,10 @@ impl SoleCopy {
         if let Some(are_stored) = self.handoff.as_ref().and_then(Handoff::are_writes_stored) {
             return !are_stored;
         }
-        // The writes of other members count as stored by their writers, unless the cluster may go on
-        // without those.
-        let may_be_heir = self.has_lost_peer && !holdings.is_alone;
-        holdings.has_unreplicated || self.has_unshared_past || may_be_heir
+        // The writes of other members normally count as stored, on their writers' disks. But a peer that has
+        // ended may have handed its writes to this node alone, and the running members go on without them.
+        let may_hold_peers_writes = self.has_lost_peer && !holdings.is_alone;
+        holdings.has_unreplicated || self.has_unshared_stored_writes || may_hold_peers_writes
     }
 
     /// Replaces the handoff. An earlier confirmation does not cover the new one.
@@ -97,13 +97,13 @@ impl SoleCopy {
 
     /// Records that a peer has every write that this node holds.
     pub(super) fn on_shared(&mut self) {
-        self.has_unshared_past = false;
+        self.has_unshared_stored_writes = false;
         self.has_lost_peer = false;
     }
 
     /// Records that the node owed none of its stored writes when it last stopped.
     pub(super) fn on_receipt(&mut self) {
-        self.has_unshared_past = false;
+        self.has_unshared_stored_writes = false;
     }
 
     /// Records that a peer's process ended while this node held writes.

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use convoke_core::NodeId;
-use convoke_core::services::{Key, Payload, Record, Services, WriteId};
+use convoke_core::config::QuorumRule;
+use convoke_core::services::{Key, Need, Payload, Record, Services, WriteId};
 
 use crate::cluster::{Cluster, secs};
 
@@ -18,7 +19,7 @@ fn write(cluster: &mut Cluster, keys: impl Iterator<Item = String>, bytes: usize
     let writes: BTreeMap<_, _> = keys.map(entry).collect();
     cluster.act(0, |services, now| {
         services.write_all(now, writes).unwrap();
-        services.await_copy(true).unwrap()
+        services.await_copy(Need::KeysAndQuorum).unwrap()
     })
 }
 
@@ -144,6 +145,49 @@ fn a_node_confirms_alone_only_with_quorum() {
     cluster.cut(&[0]);
     let write = put(&mut cluster, "key");
     assert!(outcome(&mut cluster, write, secs(6)).is_err());
+}
+
+#[test]
+fn under_a_rule_that_one_node_meets_a_write_succeeds_after_its_wait() {
+    use QuorumRule::{Majority, Static};
+    for (rule, succeeds) in [
+        (QuorumRule::None, true),
+        (Static(1), true),
+        (Static(2), false),
+        (Majority, false),
+    ] {
+        for moves in [false, true] {
+            let mut cluster = Cluster::new(3, 1, |_| ());
+            cluster.act(0, |services, _| services.set_quorum_rule(rule));
+            cluster.broken = vec![[0, 1], [0, 2]];
+            let write = put(&mut cluster, "key");
+            cluster.run(ms(4990));
+            assert!(cluster.nodes[0].copies.is_empty(), "{rule:?}");
+            assert_eq!(cluster.services(0).holds_keys(), succeeds, "{rule:?}");
+            if moves {
+                cluster.act(0, Services::change_cluster);
+            }
+            let limit = if moves { ms(0) } else { ms(20) };
+            assert_eq!(
+                outcome(&mut cluster, write, limit).is_ok(),
+                succeeds,
+                "{rule:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn owned_keys_and_writes_without_quorum_wait_for_no_copy() {
+    let mut cluster = Cluster::new(3, 1, |_| ());
+    cluster.put(0, "key", "");
+    for (is_cluster_wide, needs_quorum) in [(true, false), (false, true), (false, false)] {
+        let need = Need::of_write(is_cluster_wide, needs_quorum);
+        assert_eq!(
+            cluster.act(0, |services, _| services.await_copy(need)),
+            None
+        );
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use convoke_core::services::{Key, Phase, QueryReply, QueryUpdate, Rejected};
 
+use crate::answering::View;
 use crate::cluster::{Cluster, secs};
 
 /// A cluster in which every node holds `count` keys of 1 kB.
@@ -136,7 +137,7 @@ fn a_node_that_knows_of_missing_keys_waits_for_a_holder_or_the_end_of_the_eviden
     (0..3).for_each(|node| cluster.kill(node));
     for node in 1..3 {
         cluster.replace(node);
-        cluster.act(node, |it, _| it.set_keys_missing(true));
+        cluster.act(node, |it, _| it.review_evidence(&View::default(), true));
         cluster.put(node, Key::owned(&cluster.nodes[node].name, "load"), "1");
     }
     assert!(!cluster.await_ready(1, secs(60)));
@@ -144,7 +145,7 @@ fn a_node_that_knows_of_missing_keys_waits_for_a_holder_or_the_end_of_the_eviden
         [1, 2].map(|it| cluster.phase(it)),
         [Phase::Synchronizing; 2]
     );
-    cluster.act(2, |it, _| it.set_keys_missing(false));
+    cluster.act(2, |it, _| it.review_evidence(&View::default(), false));
     assert!(cluster.await_ready(2, secs(1)) && cluster.await_ready(1, secs(4)));
 }
 
@@ -155,7 +156,7 @@ fn a_member_that_has_seen_the_last_key_deleted_ends_the_wait() {
     cluster.run(secs(60));
     cluster.kill(2);
     cluster.replace(2);
-    cluster.act(2, |it, _| it.set_keys_missing(true));
+    cluster.act(2, |it, _| it.review_evidence(&View::default(), true));
     assert!(cluster.await_ready(2, secs(10)));
 }
 

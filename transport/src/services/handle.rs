@@ -7,7 +7,9 @@ use std::time::Duration;
 use convoke_core::NodeName;
 use convoke_core::config::QuorumRule;
 use convoke_core::output::Keys;
-use convoke_core::services::{Payload, Rejected, Services, ServicesConfig, UserEvent};
+use convoke_core::services::{
+    Evidence, Need, Payload, Rejected, Services, ServicesConfig, UserEvent,
+};
 use tokio::sync::{OnceCell, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
@@ -18,7 +20,6 @@ use super::lifecycle::Abandoned;
 use super::links::Links;
 use super::listener::{Feed, Listener};
 use super::lock;
-use super::need::Need;
 use super::query::{IncomingQuery, ObservedQuery, QueryOptions, QueryResponses};
 use super::task::{self, Feeds, Input, Task, Weight};
 use crate::host::runtime::random;
@@ -38,7 +39,6 @@ const SENDING_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct Handle {
     pub(super) links: Arc<Links>,
     feeds: Arc<Feeds>,
-    pub(super) quorum_rule: QuorumRule,
     pub(super) drain_timeout: Duration,
     pub(super) drained: Arc<OnceCell<Abandoned>>,
 }
@@ -69,6 +69,7 @@ impl Handle {
         let (seed, now) = (u64::from_le_bytes(random()), task::now(shared));
         let drain_timeout = config.drain_timeout;
         let mut machine = Services::new(config, shared.name().clone(), state.flatten(), seed, now);
+        machine.set_quorum_rule(quorum_rule);
         if log.is_some() {
             machine.confirm_stored();
         }
@@ -76,9 +77,11 @@ impl Handle {
             machine.recover_owned_keys();
         }
         let disk = Disk::new(log, state_file);
-        if !disk.notes.missing.is_empty() {
-            machine.distrust_stored_keys();
-        }
+        machine.restore_evidence(Evidence {
+            holders: disk.notes.missing.holders.clone(),
+            has_files: !disk.notes.missing.files.is_empty(),
+            waiting_member: None,
+        });
         if let Some(receipt) = disk.notes.receipt {
             machine.restore_receipt(receipt);
         }
@@ -92,7 +95,7 @@ impl Handle {
         } else if pending_keys == Keys::Replaced || is_foreign {
             task.clear_kv();
         }
-        task.note_holders(&links.view());
+        task.review_evidence(&links.view());
         task.turn(Vec::new());
         shared
             .tasks
@@ -100,7 +103,6 @@ impl Handle {
         let handle = Self {
             links,
             feeds,
-            quorum_rule,
             drain_timeout,
             drained: Arc::default(),
         };
@@ -150,15 +152,14 @@ impl Handle {
         };
         loop {
             let (name, payload) = (name.to_owned(), payload.clone());
-            let sent = self.run_when(need, Weight::Any, move |task, is_met| {
-                if task.links.view().is_removed() {
-                    return Err(ServiceError::Removed);
-                }
-                Ok(is_met.then(|| task.machine.send_event(task.now(), &name, payload)))
+            let sent = self.run_when(need, Weight::Any, move |task| {
+                (task.machine).try_send_event(task.now(), &name, payload, need)
             });
-            match sent.await? {
-                Err(Rejected::Busy { retry_after }) => sleep(retry_after).await,
-                sent => return Ok(sent?),
+            match sent.await {
+                Err(ServiceError::Rejected(Rejected::Busy { retry_after })) => {
+                    sleep(retry_after).await;
+                }
+                sent => return sent,
             }
         }
     }

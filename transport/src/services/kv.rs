@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use convoke_core::services::{Conflict, Entry, Key, KvChange, Payload, Rejected, Selection};
+use convoke_core::services::{Conflict, Denial, Entry, Key, KvChange, Need, Payload, Selection};
 
 use super::error::ServiceError;
 use super::handle::Handle;
 use super::listener::Listener;
-use super::need::Need;
 use super::task::{Task, Weight};
 
 /// The key-value state, as returned by [`Node::kv`](crate::Node::kv).
@@ -92,11 +91,8 @@ impl<'a> Kv<'a> {
             .map(|(key, value)| (key.into(), value.into()))
             .collect();
         let is_cluster_wide = writes.keys().any(|key| key.owner.is_none());
-        let write = self.write(is_cluster_wide, move |task, is_met| {
-            if !is_met {
-                return task.machine.check_batch(&writes).map(|()| None);
-            }
-            task.machine.write_all(task.now(), writes).map(Some)
+        let write = self.write(is_cluster_wide, move |task, need| {
+            task.machine.try_write_all(task.now(), writes, need)
         });
         write.await
     }
@@ -117,48 +113,35 @@ impl<'a> Kv<'a> {
     pub async fn get(self, key: impl Into<Key>) -> Result<Option<Arc<Entry>>, ServiceError> {
         let key = key.into();
         let need = self.need_to_get(&key).await?;
-        let allows_stale = self.allows_stale;
-        let get = move |task: &mut Task, is_met: bool| {
-            if need != Need::Nothing && task.links.view().is_removed() {
-                return Err(ServiceError::Removed);
-            }
-            if !is_met {
-                return Ok(None);
-            }
-            let entry = task.machine.get(&key).cloned();
-            match task.uncertainty {
-                Some(cause) if entry.is_none() && task.is_in_doubt(&key) && !allows_stale => {
-                    Err(ServiceError::Uncertain(cause))
-                }
-                _ => Ok(Some(entry)),
-            }
-        };
+        let get = move |task: &mut Task| Ok(task.machine.try_get(&key, need)?.cloned());
         self.services.run_when(need, Weight::Light, get).await
     }
 
     async fn need_to_get(self, key: &Key) -> Result<Need, ServiceError> {
-        let links = &self.services.links;
-        if self.allows_stale || links.status.borrow().knows_keys() {
-            return Ok(self.need_to_read());
+        // On a ready node the key makes no difference, which saves a request to the task.
+        let need = self.need_to_read();
+        if self
+            .services
+            .links
+            .status
+            .borrow()
+            .access
+            .check(need)
+            .is_ok()
+        {
+            return Ok(need);
         }
-        let is_own = key.owner.as_ref() == Some(links.shared.name());
         let key = key.clone();
-        let is_stored =
-            (self.services).run_as(Weight::Light, move |task| task.machine.get(&key).is_some());
-        Ok(match is_stored.await? {
-            true if is_own => Need::Nothing,
-            true => Need::StoredKey,
-            false => Need::Keys,
-        })
+        let ask = move |task: &mut Task| task.machine.need_to_get(&key);
+        self.services.run_as(Weight::Light, ask).await
     }
 
     /// The cluster-wide and node-owned entries whose key starts with `prefix`, sorted by key and then
     /// by owner. Cancel safe.
     pub async fn list(self, prefix: &str) -> Result<Vec<Arc<Entry>>, ServiceError> {
         let selection = with_prefix(prefix);
-        let check_owners = self.owner_check();
-        let list = self.read_all(Weight::Any, move |task| {
-            check_owners(task, &selection)?;
+        let list = self.read_all(Weight::Any, move |task, need| {
+            task.machine.check_listing(&selection, need)?;
             Ok(task.machine.list(&selection.prefix).cloned().collect())
         });
         list.await
@@ -169,10 +152,9 @@ impl<'a> Kv<'a> {
     /// start a new watch. Cancel safe.
     pub async fn watch(self, prefix: &str) -> Result<Listener<KvChange>, ServiceError> {
         let selection = with_prefix(prefix);
-        let check_owners = self.owner_check();
         let allows_stale = self.allows_stale;
-        let watch = self.read_all(Weight::Any, move |task| {
-            check_owners(task, &selection)?;
+        let watch = self.read_all(Weight::Any, move |task, need| {
+            task.machine.check_listing(&selection, need)?;
             let prefix = &selection.prefix;
             let present: Vec<_> = task.machine.list(prefix).cloned().collect();
             let watch = (task.feeds.kv).subscribe(prefix, present.into_iter().map(KvChange::Put));
@@ -191,28 +173,15 @@ impl<'a> Kv<'a> {
         self.services.run(|task| task.conflicts.to_vec()).await
     }
 
+    /// Runs a read of many keys, which must check the need that it is given.
     pub(super) async fn read_all<T: Send + 'static>(
         self,
         weight: Weight,
-        read: impl FnOnce(&mut Task) -> Result<T, ServiceError> + Clone + Send + 'static,
+        read: impl FnOnce(&mut Task, Need) -> Result<T, Denial> + Clone + Send + 'static,
     ) -> Result<T, ServiceError> {
-        let read = move |task: &mut Task, is_met: bool| is_met.then(|| read(task)).transpose();
-        (self.services)
-            .run_when(self.need_to_read(), weight, read)
-            .await
-    }
-
-    /// A check that a listing leaves out no key whose owner may be running.
-    pub(super) fn owner_check(
-        self,
-    ) -> impl Fn(&Task, &Selection) -> Result<(), ServiceError> + Copy + Send + use<> {
-        let allows_stale = self.allows_stale;
-        move |task, selection| match task.uncertainty {
-            Some(cause) if !allows_stale && task.machine.hides_any(selection) => {
-                Err(ServiceError::Uncertain(cause))
-            }
-            _ => Ok(()),
-        }
+        let need = self.need_to_read();
+        let read = move |task: &mut Task| read(task, need);
+        self.services.run_when(need, weight, read).await
     }
 
     fn need_to_read(self) -> Need {
@@ -224,37 +193,24 @@ impl<'a> Kv<'a> {
     }
 
     async fn write_one(self, key: Key, value: Option<Payload>) -> Result<bool, ServiceError> {
-        let write = self.write(key.owner.is_none(), move |task, is_met| {
-            task.machine.check_write(&key, value.as_ref())?;
-            (is_met.then(|| task.machine.write(task.now(), key, value))).transpose()
+        let write = self.write(key.owner.is_none(), move |task, need| {
+            task.machine.try_write(task.now(), key, value, need)
         });
         write.await
     }
 
-    /// `write` only checks its input while its second argument is false.
+    /// Runs a write once the node meets its need, and waits for the disks.
     async fn write<T: Send + 'static>(
         self,
         is_cluster_wide: bool,
-        write: impl FnOnce(&mut Task, bool) -> Result<Option<T>, Rejected> + Clone + Send + 'static,
+        write: impl FnOnce(&mut Task, Need) -> Result<T, Denial> + Clone + Send + 'static,
     ) -> Result<T, ServiceError> {
-        let need = match (is_cluster_wide, self.needs_quorum) {
-            (true, true) => Need::KeysAndQuorum,
-            (true, false) => Need::LastKnownKeys,
-            (false, _) => Need::Nothing,
-        };
-        // Under a rule that one node meets, every side writes, also one that has yet to notice that it is alone.
-        let needs_copy = !self.services.quorum_rule.is_met_alone();
-        let written = (self.services).run_when(need, Weight::Any, move |task, is_met| {
-            if task.links.view().is_removed() {
-                return Err(ServiceError::Removed);
-            }
-            let Some(result) = write(task, is_met)? else {
-                return Ok(None);
-            };
-            let awaited =
-                (need == Need::KeysAndQuorum).then(|| task.machine.await_copy(needs_copy));
-            let copy = awaited.flatten().map(|write| task.copies.expect(write));
-            Ok(Some((result, task.disk.flush(), copy)))
+        let need = Need::of_write(is_cluster_wide, self.needs_quorum);
+        let written = (self.services).run_when(need, Weight::Any, move |task| {
+            let result = write(task, need)?;
+            let awaited = task.machine.await_copy(need);
+            let copy = awaited.map(|write| task.copies.expect(write));
+            Ok((result, task.disk.flush(), copy))
         });
         let (result, flush, copy) = written.await?;
         // The write has taken effect, which `Stopped` would deny.
@@ -263,13 +219,10 @@ impl<'a> Kv<'a> {
             other => other,
         };
         flush.done().await.map_err(after_write)?;
-        let Some(copy) = copy else {
-            return Ok(result);
-        };
-        match copy.done().await {
-            Err(ServiceError::NotReplicated(_)) if !needs_copy => Ok(result),
-            copied => copied.map(|()| result).map_err(after_write),
+        if let Some(copy) = copy {
+            copy.done().await.map_err(after_write)?;
         }
+        Ok(result)
     }
 }
 

@@ -15,7 +15,7 @@ use std::fmt;
 use std::time::Duration;
 
 use convoke_core::NodeId;
-use convoke_core::services::{Lifecycle, Outstanding, Phase};
+use convoke_core::services::{Access, Lifecycle, Outstanding, Phase};
 use futures_util::FutureExt as _;
 use thiserror::Error;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -38,15 +38,7 @@ const HANDOFF_SHARE: u32 = 5;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Status {
     pub(super) lifecycle: Lifecycle,
-    /// Whether the node has reached its cluster, and so knows which owners of keys are running.
-    pub(super) has_reached: bool,
-    /// Whether the node serves even without the keys, because it is a member without quorum.
-    pub(super) are_keys_waived: bool,
-    /// Whether the node has lacked quorum for so long that it gives the values that it has stored.
-    pub(super) are_reads_waived: bool,
-    /// The node may act for the cluster if it has quorum, and is not down.
-    pub(super) has_quorum: bool,
-    pub(super) is_down: bool,
+    pub(super) access: Access,
     pub(super) missing: MissingKeys,
     /// The outstanding work. It is filled in only during a drain or a handoff.
     pub(super) work: Outstanding,
@@ -112,12 +104,11 @@ impl Handle {
         status.await.lifecycle.phase == Phase::Ready
     }
 
-    /// Waits until the node is ready, or [serves without the keys](super::fetch). Returns `false` if it
+    /// Waits until the node is ready, or has lacked quorum for so long that it serves without the keys. Returns `false` if it
     /// begins to stop instead.
     pub(crate) async fn may_serve(&self) -> bool {
         let _ = self.run(Task::publish).await;
-        let status = self
-            .wait_for(|it| it.lifecycle.is_synchronized || it.are_keys_waived || it.is_draining());
+        let status = self.wait_for(|it| it.access.may_serve() || it.is_draining());
         !matches!(
             status.await.lifecycle.phase,
             Phase::Draining | Phase::Stopped
@@ -283,11 +274,6 @@ impl Handle {
 }
 
 impl Status {
-    /// Whether a key that the node does not show can be taken not to exist.
-    pub(super) fn knows_keys(&self) -> bool {
-        self.lifecycle.is_synchronized && self.has_reached
-    }
-
     pub(super) fn is_draining(&self) -> bool {
         self.lifecycle.phase == Phase::Draining
     }

@@ -13,11 +13,11 @@
 //! [`Node::drain`](crate::Node::drain).
 
 mod call;
+mod cluster_view;
 mod conflicts;
 mod copies;
 mod disk;
 mod error;
-mod fetch;
 mod handle;
 mod kv;
 mod lifecycle;

@@ -51,9 +51,8 @@ impl Kv<'_> {
         limit: Option<NonZeroUsize>,
     ) -> Result<Page, ServiceError> {
         let selection = Arc::new(selection);
-        let check_owners = self.owner_check();
-        let page = self.read_all(Weight::Any, move |task| {
-            check_owners(task, &selection)?;
+        let page = self.read_all(Weight::Any, move |task, need| {
+            task.machine.check_listing(&selection, need)?;
             let total = task.machine.count(&selection);
             let last = limit.and_then(|limit| {
                 let mut rest = after
@@ -84,7 +83,8 @@ impl Page {
         {
             let selection = self.selection.clone();
             let last = self.last.clone();
-            let chunk = kv.read_all(Weight::Light, move |task| {
+            let chunk = kv.read_all(Weight::Light, move |task, need| {
+                task.machine.access().check(need)?;
                 Ok(Chunk::read(
                     &task.machine,
                     &selection,

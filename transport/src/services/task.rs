@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 
 use convoke_core::output::Keys;
 use convoke_core::services::{
-    Key, KvChange, Lifecycle, Message, Now, Output, Payload, Phase, Query, QueryId, QueryReply,
+    KvChange, Lifecycle, Message, Now, Output, Payload, Phase, Query, QueryId, QueryReply,
     QueryUpdate, Rejected, Services, UserEvent,
 };
 use convoke_core::{ClusterId, Instant, NodeId, NodeName, Uncertainty};
@@ -22,7 +22,6 @@ use tokio::sync::mpsc;
 use super::conflicts::{self, Conflicts};
 use super::copies::Copies;
 use super::disk::{Disk, Flush};
-use super::fetch::Fetch;
 use super::lifecycle::Status;
 use super::links::Links;
 use super::listener::{Feed, Missed};
@@ -34,7 +33,6 @@ use crate::links::shared::Shared;
 use crate::links::shared::command::Command;
 use crate::links::shared::input::Input as DriverInput;
 use crate::storage::kv_backup::Backup;
-use crate::storage::missing_keys::MissingKeys;
 use crate::view::running::Running;
 use crate::view::serving::KeyState;
 use crate::view::{MemberState, MemberView, Moves, View};
@@ -98,13 +96,6 @@ pub(super) struct Task {
     outline: (bool, bool),
     /// Whether the node had reached its cluster in that view, so that the list has every running owner.
     has_reached: bool,
-    /// Why the peer list may lack running owners of keys, as of that view.
-    pub(super) uncertainty: Option<Uncertainty>,
-    /// Whether the node was in a cluster when it started.
-    was_member: bool,
-    fetch: Fetch,
-    /// See [`MissingKeys::witness`].
-    pub(super) witness: Option<NodeName>,
     /// Held by the callers that wait for a handoff.
     handoff: Weak<()>,
     /// The members that do not count for any of those callers.
@@ -116,8 +107,16 @@ pub(super) struct Task {
 }
 
 impl Task {
-    pub(super) fn new(machine: Services, disk: Disk, feeds: Arc<Feeds>, links: Arc<Links>) -> Self {
+    pub(super) fn new(
+        mut machine: Services,
+        disk: Disk,
+        feeds: Arc<Feeds>,
+        links: Arc<Links>,
+    ) -> Self {
         let view = links.view();
+        if !is_new(&view) {
+            machine.restore_membership();
+        }
         Self {
             machine,
             disk,
@@ -135,10 +134,6 @@ impl Task {
             members_due: Instant::ORIGIN,
             outline: (false, false),
             has_reached: false,
-            uncertainty: None,
-            was_member: !is_new(&view),
-            fetch: Fetch::default(),
-            witness: None,
             handoff: Weak::new(),
             handoff_excludes: BTreeSet::new(),
             overflow_log_due: Instant::ORIGIN,
@@ -182,11 +177,11 @@ impl Task {
                     tokio::task::yield_now().await;
                 }
             }
-            self.follow_fetch(shared.now());
+            self.advance_waivers(shared.now());
             let keys = KeyState {
                 holds_keys: self.machine.holds_keys(),
-                lacks_keys: self.lacks_keys(announced.is_some_and(|it: KeyState| it.lacks_keys)),
-                is_unready: self.fetch.is_unready(),
+                lacks_keys: self.machine.lacks_keys(),
+                is_unready: self.machine.is_unready(),
             };
             if announced.replace(keys) != Some(keys) {
                 let announce = Command::AnnounceKeys(keys);
@@ -196,7 +191,8 @@ impl Task {
                 let stored = Command::KeysStored(self.moves.entries);
                 shared.submit(DriverInput::Command(stored)).await;
             }
-            let due = wake.into_iter().chain(self.fetch.due()).min();
+            let waivers_due = self.machine.waivers_deadline();
+            let due = wake.into_iter().chain(waivers_due).min();
             let timer = async {
                 match due {
                     Some(at) => tokio::time::sleep_until(shared.clock.timer(at)).await,
@@ -221,46 +217,30 @@ impl Task {
         }
     }
 
-    fn follow_fetch(&mut self, now: Instant) {
-        // A new node lacks quorum for as long as its join takes, which says nothing about its side.
-        let is_member = self.was_member || self.has_reached;
-        let has_quorum = self.links.view().quorum();
-        (self.fetch).follow(now, self.machine.lifecycle().phase, has_quorum, is_member);
-        self.links.status.send_if_modified(|status| {
-            let before = [status.are_keys_waived, status.are_reads_waived];
-            status.are_keys_waived = self.fetch.is_waived();
-            status.are_reads_waived = self.fetch.are_reads_waived();
-            before != [status.are_keys_waived, status.are_reads_waived]
-        });
+    fn advance_waivers(&mut self, now: Instant) {
+        let access = self.machine.advance_waivers(now, &*self.links.view());
+        let publish = |status: &mut Status| std::mem::replace(&mut status.access, access) != access;
+        self.links.status.send_if_modified(publish);
     }
 
     /// Brings the published status up to date.
     pub(super) fn publish(&mut self) {
         self.execute_outputs();
-        if self.machine.has_copy() {
-            self.disk.notes.missing = MissingKeys::default();
-            self.witness = None;
-        }
         // Update the counts first, so that a node that reports being ready also reports its keys.
         {
             let (usage, mut stats) = (self.machine.usage(), lock(&self.links.stats));
             (stats.kv_keys, stats.kv_bytes) = (usage.keys as u64, usage.bytes as u64);
         }
         let view = self.links.view();
+        let access = self.machine.assess(&*view);
+        let missing = self.record_evidence();
         let was_left_alone = self.links.status.borrow().is_left_alone;
         let mut status = Status {
             lifecycle: self.machine.lifecycle(),
             is_left_alone: view.size() <= 1
                 && (was_left_alone || view.count(MemberState::Left) > 0),
-            has_reached: self.has_reached,
-            has_quorum: view.quorum(),
-            is_down: view.down().is_some(),
-            are_keys_waived: self.fetch.is_waived(),
-            are_reads_waived: self.fetch.are_reads_waived(),
-            missing: MissingKeys {
-                witness: self.witness.clone(),
-                ..self.disk.notes.missing.clone()
-            },
+            access,
+            missing,
             ..Status::default()
         };
         if status.lifecycle.phase == Phase::Draining || self.handoff.strong_count() > 0 {
@@ -412,7 +392,7 @@ impl Task {
         {
             return false;
         }
-        self.uncertainty = view.lookup_uncertainty();
+        self.machine.set_uncertainty(view.lookup_uncertainty());
         let changes = view.changed_from(&self.running);
         if changes.len() > EDITED_PEERS_MAX {
             (self.machine).set_peers(self.now(), view.peers(), outline.0);
@@ -422,7 +402,7 @@ impl Task {
         }
         self.running = view.members.running().clone();
         self.has_reached = has_reached;
-        self.note_holders(&view);
+        self.review_evidence(&view);
         self.members_due = self.now().instant + MEMBERS_INTERVAL;
         (self.members_of, self.outline) = (Arc::downgrade(&view), outline);
         true
@@ -433,7 +413,6 @@ impl Task {
         self.change_cluster();
         self.running = Running::default();
         self.disk.on_moved();
-        self.disk.notes.missing.holders.clear();
         self.moves = view.moves;
         self.cluster = view.cluster_id();
         if keys == Keys::Replaced {
@@ -526,19 +505,13 @@ impl Task {
                     .push(shared.name(), now, wall, conflict.clone());
                 conflicts::bytes(conflict)
             }
-            KvChange::Deleted(key) if self.is_in_doubt(key) => {
+            KvChange::Deleted(key) if self.machine.doubt_about(key).is_some() => {
                 (self.feeds.kv).warn(&key.name, ITEM_BYTES, &Missed::OutOfContact);
                 ITEM_BYTES
             }
             _ => ITEM_BYTES,
         };
         self.feeds.kv.publish(&change.key().name, bytes, Ok(change));
-    }
-
-    /// Whether the key's owner may be running, although this node does not show the key.
-    pub(super) fn is_in_doubt(&self, key: &Key) -> bool {
-        let is_other = |owner: &NodeName| owner != self.links.shared.name();
-        self.uncertainty.is_some() && key.owner.as_ref().is_some_and(is_other)
     }
 
     fn on_overflow(&mut self) {

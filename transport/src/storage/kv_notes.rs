@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::missing_keys::{MissingKeys, Trace};
+use super::missing_keys::{KeyFile, MissingKeys};
 use super::{damaged, data_dir, whole_file};
 use crate::error::{StoreError, failed};
 use crate::host::filesystem;
@@ -60,9 +60,9 @@ impl Notes {
     }
 
     fn with_paths(mut self, change: impl Fn(&Path) -> PathBuf) -> Self {
-        let changed = self.missing.files.into_iter().map(|trace| Trace {
-            path: change(&trace.path),
-            ..trace
+        let changed = self.missing.files.into_iter().map(|file| KeyFile {
+            path: change(&file.path),
+            ..file
         });
         self.missing.files = changed.collect();
         self
@@ -102,8 +102,8 @@ mod tests {
         let notes = Notes {
             missing: MissingKeys {
                 holders: ["b@10.0.0.2".parse().unwrap()].into(),
-                files: files.map(|(path, kind)| Trace { path, kind }).into(),
-                witness: None,
+                files: files.map(|(path, kind)| KeyFile { path, kind }).into(),
+                waiting_member: None,
             },
             receipt: Some(u64::MAX),
         };

@@ -24,15 +24,15 @@ const ENTRIES_MAX: usize = 4096;
 pub struct MissingKeys {
     /// Some of the members that have announced keys.
     pub(crate) holders: BTreeSet<NodeName>,
-    pub(crate) files: BTreeSet<Trace>,
+    pub(crate) files: BTreeSet<KeyFile>,
     /// A running member that waits for a holder which this node does not know.
     #[serde(skip)]
-    pub(crate) witness: Option<NodeName>,
+    pub(crate) waiting_member: Option<NodeName>,
 }
 
-/// A file that shows that there were keys.
+/// A file or directory with keys that the node has not loaded.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Trace {
+pub(crate) struct KeyFile {
     /// Absolute. A file in the data directory is stored by its name, so that the directory can move.
     pub(crate) path: PathBuf,
     pub(super) kind: Kind,
@@ -51,7 +51,7 @@ pub(super) enum Kind {
 
 impl MissingKeys {
     pub(crate) fn is_empty(&self) -> bool {
-        self.holders.is_empty() && self.files.is_empty() && self.witness.is_none()
+        self.holders.is_empty() && self.files.is_empty() && self.waiting_member.is_none()
     }
 
     /// The members that the remedy advises removing.
@@ -66,10 +66,10 @@ impl MissingKeys {
             let names: Vec<_> = self.holders.iter().map(NodeName::as_str).collect();
             format!("it has never received those of {}", names.join(", "))
         });
-        let witness = self.witness.as_ref();
-        let witness = witness.map(|it| format!("{it} waits for those of a member that is down"));
-        let files = self.files.iter().map(Trace::cause);
-        let causes: Vec<_> = files.chain(holders).chain(witness).collect();
+        let waiting = self.waiting_member.as_ref();
+        let waiting = waiting.map(|it| format!("{it} waits for those of a member that is down"));
+        let files = self.files.iter().map(KeyFile::cause);
+        let causes: Vec<_> = files.chain(holders).chain(waiting).collect();
         format!(
             "this node cannot tell which keys exist: {}",
             causes.join(", and ")
@@ -88,13 +88,13 @@ impl MissingKeys {
             };
             steps.push(format!("To go on without them, {remove}"));
         }
-        let witness = self.witness.as_ref();
-        steps.extend(witness.map(|it| format!("To go on without them, follow the remedy on {it}")));
+        let waiting = self.waiting_member.as_ref();
+        steps.extend(waiting.map(|it| format!("To go on without them, follow the remedy on {it}")));
         steps.join(". ")
     }
 }
 
-impl Trace {
+impl KeyFile {
     fn cause(&self) -> String {
         let path = self.path.display();
         match &self.kind {
@@ -143,12 +143,12 @@ impl Trace {
     }
 
     /// Whether it is the directory of a node on loopback, such as one that ran with the defaults.
-    pub(crate) fn is_trial(&self) -> bool {
+    pub(crate) fn is_of_loopback_node(&self) -> bool {
         let is_loopback = |host| matches!(host, Host::Ip(ip) if ip.is_loopback());
         matches!(&self.kind, Kind::Directory { node, .. } if is_loopback(node.host()))
     }
 
-    /// Any error but that counts as presence. Blocks.
+    /// A file that cannot be examined counts as present. Blocks.
     pub(crate) fn is_gone(&self) -> bool {
         matches!(self.path.try_exists(), Ok(false))
     }
@@ -156,10 +156,10 @@ impl Trace {
 
 /// The directories beside `dir` in which stopped nodes have kept keys, under names that differ from `name`
 /// only in the host. None unless `dir` is named after its node. Blocks.
-pub(super) fn former_directories(dir: &Path, name: &NodeName, cluster: &str) -> Vec<Trace> {
+pub(super) fn former_directories(dir: &Path, name: &NodeName, cluster: &str) -> Vec<KeyFile> {
     let parent = dir.parent().filter(|_| dir.ends_with(name.as_str()));
     let entries = parent.and_then(|it| fs::read_dir(it).ok());
-    let trace = |entry: fs::DirEntry| {
+    let as_evidence = |entry: fs::DirEntry| {
         let path = entry.path();
         let node: NodeName = entry.file_name().to_str()?.parse().ok()?;
         let is_former = node != *name
@@ -170,8 +170,8 @@ pub(super) fn former_directories(dir: &Path, name: &NodeName, cluster: &str) -> 
             && KvLog::has_cluster_keys(&path);
         let cluster = cluster.to_owned();
         let kind = Kind::Directory { node, cluster };
-        is_former.then_some(Trace { path, kind })
+        is_former.then_some(KeyFile { path, kind })
     };
     let entries = entries.into_iter().flatten().flatten();
-    entries.take(ENTRIES_MAX).filter_map(trace).collect()
+    entries.take(ENTRIES_MAX).filter_map(as_evidence).collect()
 }

@@ -8,19 +8,23 @@
 //! | Module | Inputs |
 //! |---|---|
 //! | [`requests`] | The application's reads, writes, events and queries, and the disk |
+//! | [`answering`] | The same requests on a node that may lack the keys or quorum |
 //! | [`routing`] | Messages from peers |
 //! | [`draining`] | The steps of a graceful stop |
 
+mod answering;
 mod draining;
 mod requests;
 mod routing;
 
 use std::collections::VecDeque;
 
+use self::answering::Membership;
 use super::anti_entropy::AntiEntropy;
 use super::config::ServicesConfig;
 use super::confirmation::{Confirmations, StoreRequests};
 use super::context::{Context, Now};
+use super::evidence::Evidence;
 use super::kv::{Record, Replica};
 use super::lifecycle::{Lifecycle, Phase};
 use super::output::Output;
@@ -29,6 +33,7 @@ use super::query::Queries;
 use super::readiness::Readiness;
 use super::sole_copy::SoleCopy;
 use super::user_event::Events;
+use super::waivers::Waivers;
 use super::wire::{Item, Message, batches};
 use crate::model::name::{NodeId, NodeName};
 use crate::model::time::Instant;
@@ -47,7 +52,10 @@ pub struct Services {
     kv: Replica,
     events: Events,
     queries: Queries,
+    membership: Membership,
     readiness: Readiness,
+    evidence: Evidence,
+    waivers: Waivers,
     confirmations: Confirmations,
     store_requests: StoreRequests,
     anti_entropy: AntiEntropy,
@@ -56,6 +64,8 @@ pub struct Services {
     is_handing_over: bool,
     /// The node announces keys while this is above zero.
     holder_ticks: u32,
+    /// See [`Services::lacks_keys`].
+    lacks_keys: bool,
 }
 
 impl Services {
@@ -88,11 +98,15 @@ impl Services {
             kv,
             events: Events::new(now.instant),
             queries: Queries::default(),
+            membership: Membership::AT_START,
             readiness: Readiness::default(),
+            evidence: Evidence::default(),
+            waivers: Waivers::default(),
             confirmations: Confirmations::default(),
             store_requests: StoreRequests::default(),
             anti_entropy: AntiEntropy::default(),
             is_handing_over: false,
+            lacks_keys: false,
         }
     }
 
@@ -234,6 +248,8 @@ impl Services {
         self.confirmations.abandon(&mut self.cx);
         self.set_peers(now, [*self.cx.peers.local()], false);
         self.readiness = Readiness::default();
+        // The holders were members of the former cluster.
+        self.evidence.holders.clear();
         self.anti_entropy.cancel_repair();
     }
 
@@ -280,39 +296,23 @@ impl Services {
         self.holder_ticks > 0
     }
 
-    /// Whether the node has received its cluster's keys, in this run or an earlier one.
-    pub fn has_copy(&self) -> bool {
-        self.kv.has_copy
-    }
-
     /// Makes this node recover its own keys from its peers. Call it if the stored state was damaged.
     /// Otherwise a node that starts without stored state deletes its own keys from the cluster.
     pub fn recover_owned_keys(&mut self) {
         self.kv.recover_owned_keys();
     }
 
-    /// Reports, before any other input, that the stored state is not all that the cluster has had. The
-    /// node then does not announce keys until it is synchronized.
-    pub fn distrust_stored_keys(&mut self) {
-        self.kv.has_copy = false;
-        self.holder_ticks = 0;
-    }
-
-    /// Reports whether keys exist elsewhere, as on a stopped member. If so, a node that has no
-    /// [copy](Services::has_copy) is not synchronized until it has fetched one.
-    pub fn set_keys_missing(&mut self, are_missing: bool) {
-        self.readiness.are_keys_missing = are_missing && !self.kv.has_copy;
-    }
-
     fn advance_lifecycle(&mut self) {
         self.readiness.poll(&mut self.cx, &mut self.kv);
         let has_keys = self.kv.usage().keys > 0;
-        // The members wait for a holder that has crashed, so a cluster's first key is announced only once a write
-        // has succeeded.
+        // If a holder crashes, the members wait for it. A first write that has failed must not cause such a
+        // wait, so the cluster's first key is announced only once a write has succeeded.
         let is_tentative = self.confirmations.are_all_unconfirmed() && !self.cx.peers.has_holder();
         if !has_keys {
             self.confirmations.on_no_keys();
         } else if self.holds_keys() || (self.readiness.is_synchronized() && !is_tentative) {
+            // A node that is still fetching does not begin to announce keys, or new members would take its
+            // part of them for all.
             self.holder_ticks = HOLDER_TICKS;
         }
         let compares = self.cx.peers.has_holder() || (has_keys && !self.cx.peers.is_empty());

@@ -8,10 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Services;
+use crate::model::config::QuorumRule;
 use crate::model::name::{NodeId, NodeName};
+use crate::services::access::Need;
 use crate::services::confirmation::WriteId;
 use crate::services::context::Now;
-use crate::services::kv::{Entry, Key, KvUsage, Record, Replica, Selection};
+use crate::services::kv::{Entry, Key, KvUsage, Record, Selection};
 use crate::services::output::Rejected;
 use crate::services::payload::Payload;
 use crate::services::query::{Query, QueryId, QueryReply};
@@ -32,11 +34,6 @@ impl Services {
         Ok(had_value)
     }
 
-    /// Fails if [`Services::write`] would refuse this key or value in any state.
-    pub fn check_write(&self, key: &Key, value: Option<&Payload>) -> Result<(), Rejected> {
-        Replica::check_write(&self.cx, key, value)
-    }
-
     /// Sets all of these keys, or none.
     ///
     /// # Errors
@@ -48,21 +45,23 @@ impl Services {
         Ok(())
     }
 
-    /// Like [`Services::check_write`] for a batch.
-    pub fn check_batch(&self, writes: &BTreeMap<Key, Payload>) -> Result<(), Rejected> {
-        Replica::check_batch(&self.cx, writes).map(drop)
+    /// Reports the cluster's quorum rule, which decides whether a write may succeed on one disk.
+    #[doc(hidden)]
+    pub fn set_quorum_rule(&mut self, rule: QuorumRule) {
+        self.confirmations.set_quorum_rule(rule);
     }
 
-    /// Waits for a peer to store the write that was just made, and all before it. [`Output::Confirmed`](crate::services::Output::Confirmed) or
-    /// [`Output::Unconfirmed`](crate::services::Output::Unconfirmed) follows. `None` if this process has written nothing.
-    /// Unless the copy `is_required`, the caller reports a success in either case.
+    /// Waits for a peer to store the write that was just made with this need, and all before it.
+    /// [`Output::Confirmed`](crate::services::Output::Confirmed) or
+    /// [`Output::Unconfirmed`](crate::services::Output::Unconfirmed) follows. `None` if this node's disk is enough.
     #[doc(hidden)]
-    pub fn await_copy(&mut self, is_required: bool) -> Option<WriteId> {
+    pub fn await_copy(&mut self, need: Need) -> Option<WriteId> {
+        // A node-owned key is lost with its node's disk anyway, and a caller without quorum has accepted the risk.
+        if need != Need::KeysAndQuorum {
+            return None;
+        }
         let write = self.kv.last_write()?;
-        Some(
-            self.confirmations
-                .add(self.cx.now.instant, write, is_required),
-        )
+        Some(self.confirmations.add(self.cx.now.instant, write))
     }
 
     /// Reports that peers are receiving this node's data, so that writes go on waiting for their copy.
@@ -88,12 +87,6 @@ impl Services {
         from: Option<&Key>,
     ) -> impl Iterator<Item = &'a Arc<Entry>> + use<'a> {
         self.kv.select(&self.cx, selection, from)
-    }
-
-    /// Whether a selected key is hidden, because its owner is not running.
-    #[doc(hidden)]
-    pub fn hides_any(&self, selection: &Selection) -> bool {
-        self.kv.hides_any(&self.cx, selection)
     }
 
     /// The number of selected keys. Asking again takes constant time, until a key is added or removed.

@@ -28,7 +28,7 @@ use self::frame::Frame;
 use super::health::DataFile;
 use super::kv_backup::{self, Backup};
 use super::kv_notes::Notes;
-use super::missing_keys::{self, Kind, Trace};
+use super::missing_keys::{self, KeyFile, Kind};
 use super::{damaged, data_dir, whole_file};
 use crate::error::{StoreError, failed};
 use crate::host::filesystem;
@@ -87,7 +87,8 @@ impl Opened {
                 let backup = Backup::new(state.clone(), cause);
                 kv_backup::write(dir, &backup)?;
                 let kind = Kind::Backup;
-                files.extend(backup.path.get().cloned().map(|path| Trace { path, kind }));
+                let path = backup.path.get().cloned();
+                files.extend(path.map(|path| KeyFile { path, kind }));
                 self.is_backed_up = true;
             }
             Some(_) => {}
@@ -157,7 +158,7 @@ impl KvLog {
         // The note comes first, because a crash after the rename would leave no sign of the damage.
         let copy = self.dir.join(damaged::name_for(&self.dir, FILE, &bytes));
         let mut notes = self.notes.clone();
-        notes.missing.files.insert(Trace {
+        notes.missing.files.insert(KeyFile {
             path: copy.clone(),
             kind: Kind::DamagedLog,
         });

@@ -12,7 +12,9 @@ use super::keys::*;
 use crate::common::*;
 
 fn cause(node: &Node) -> String {
-    node.missing_keys().expect("the node is stranded").cause()
+    node.missing_keys()
+        .expect("the node waits for a holder")
+        .cause()
 }
 
 fn move_away(path: &Path) {

@@ -1,15 +1,16 @@
-//! Decides when the lack of the cluster's keys takes a node out of service.
+//! Decides when a node serves although it lacks the cluster's keys, and when that lack takes it out of service.
 //!
 //! A node that serves without the keys may use outdated settings, so it holds no tags until it has them, and
 //! announces a fetch that does not end. But without quorum, no member of its side may be able to tell which
 //! keys exist, and all of them would be out of service. So both rules are waived for a member without quorum.
+//! Somewhat later, it also answers reads of the keys that it has stored.
 
 use std::time::Duration;
 
-use convoke_core::Instant;
-use convoke_core::services::Phase;
+use super::lifecycle::Phase;
+use crate::model::time::Instant;
 
-/// A node that has fetched for this long is [`NotServing::Unready`](crate::NotServing::Unready).
+/// A node that has fetched the keys for this long announces that it is unready.
 const UNREADY_AFTER: Duration = Duration::from_secs(30);
 /// How long a member lacks quorum before the rules are waived. Every restart begins without quorum, for a
 /// few round trips. This is shorter than the default `suspicion_min`, after which a restarted node answers
@@ -20,7 +21,7 @@ const WAIVED_AFTER: Duration = Duration::from_secs(2);
 const READS_WAIVED_AFTER: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Fetch {
+pub(super) struct Waivers {
     /// Runs while the node synchronizes.
     keys: Wait,
     /// Runs while the node is a member without quorum.
@@ -39,8 +40,9 @@ enum Wait {
     Overdue,
 }
 
-impl Fetch {
-    /// `is_member` is false for a node that has yet to enter its first cluster.
+impl Waivers {
+    /// `is_member` is false for a node that has yet to enter its first cluster. Such a node lacks quorum for
+    /// as long as its join takes, which says nothing about its side.
     pub(super) fn follow(&mut self, now: Instant, phase: Phase, has_quorum: bool, is_member: bool) {
         // A stopping node announces no change.
         if phase == Phase::Draining {
@@ -65,7 +67,7 @@ impl Fetch {
             Phase::Synchronizing if !self.is_waived() => self.keys.advanced(now, UNREADY_AFTER),
             // Only the keys end an overdue fetch, so it counts again as soon as quorum is back.
             Phase::Synchronizing | Phase::Starting => self.keys.stopped(),
-            _ => Wait::Idle,
+            Phase::Ready | Phase::Draining | Phase::Stopped => Wait::Idle,
         };
     }
 
