@@ -9,14 +9,15 @@ use thiserror::Error;
 
 #[doc(hidden)]
 pub use super::event_kind::EventKind;
+pub use super::update::Update;
 pub use crate::members::membership::Membership;
 use crate::model::config::SplitBrain;
 use crate::model::member::{Life, Profile};
 use crate::model::name::{NodeId, NodeName};
 use crate::model::time::Instant;
-use crate::voting::{Elections, VotePacket};
+use crate::voting::{Elections, Removal, VotePacket};
 use crate::wire::marker::MarkerPacket;
-pub use crate::wire::message::{Class, Target};
+pub use crate::wire::message::{Class, Intent, Target};
 use crate::wire::message::{Contact, Packet, Refusal};
 
 /// An action for the driver, from [`Engine::poll_output`](crate::Engine::poll_output).
@@ -36,6 +37,17 @@ pub enum Output {
     /// The result of [`Engine::member`](crate::Engine::member) for this id has changed. The member
     /// may no longer be listed.
     Changed(NodeId),
+    /// A running member, which may be this node, has changed its profile. For the tags of another member,
+    /// this follows the [`Event::TagsChanged`].
+    Updated(Update),
+    /// The events so far no longer add up to the member list, so an application that follows them must read
+    /// it again. When this node leaves or changes its cluster, its peers drop out without an event.
+    MembersReset,
+    /// The node now shares its keys and messages with other nodes than before: it has a new cluster ID, or
+    /// has entered a cluster whose keys take precedence over its own. This is the effect on its keys.
+    Moved(Keys),
+    /// Other members have declared this node failed. To them it was gone, even if it has refuted that since.
+    DeclaredFailed,
     /// Send a voting packet, encoded by [`codec::encode_vote`](crate::codec::encode_vote), as its
     /// [class](VotePacket::class) says. Quorum depends on it.
     Vote(Contact, Box<VotePacket>),
@@ -75,6 +87,8 @@ pub struct Transmit {
     pub class: Class,
     /// The packet, for [`codec::encode`](crate::codec::encode).
     pub packet: Packet,
+    /// Why the node asks to join, if the packet is a join request. A driver may pace those of discovery.
+    pub join_intent: Option<Intent>,
 }
 
 /// A change in the cluster, as this node sees it.
@@ -207,9 +221,8 @@ pub enum Signal {
     /// The node is about to change cluster. Let the application stop and clear its state, then call
     /// [`Engine::prepared`](crate::Engine::prepared).
     Prepare(Change),
-    /// The change announced by [`Signal::Prepare`] has ended, and the application may continue. The
-    /// flag tells whether the change took effect; the engine currently always reports `true`.
-    Resume(Change, bool),
+    /// The change announced by [`Signal::Prepare`] has ended, and the application may continue.
+    Resume(Change),
     /// The node has entered a cluster, and must do this with its keys before it exchanges any. It comes
     /// before the members of that cluster.
     Entered(Keys),
@@ -218,6 +231,9 @@ pub enum Signal {
     /// The leave started by [`Engine::leave`](crate::Engine::leave) has ended. The leave messages
     /// were acknowledged, or the wait timed out.
     LeaveEnded,
+    /// The removal of this member, which [`Engine::remove`](crate::Engine::remove) left pending, has ended as
+    /// [`Removal::Done`] or [`Removal::Unconfirmed`]. One signal answers all pending commands for the member.
+    RemovalEnded(NodeId, Removal),
     /// This node's membership changed. Store it for the next start.
     Membership(Membership),
     /// The application must stop serving (`true`) or may resume (`false`). See [`Event::Downed`].
@@ -282,7 +298,7 @@ pub enum JoinError {
     /// Another join or a leave is in progress.
     #[error("another join or leave is in progress: wait for it to finish")]
     Busy,
-    /// The target refused the request. With [`Refusal::SmallerCluster`], the target has declined to be
+    /// The target refused the request. With [`Refusal::WrongDirection`], the target has declined to be
     /// added, and has to join this node instead.
     #[error("{}", describe_refusal(.by, .refusal))]
     Refused {
@@ -306,7 +322,7 @@ pub enum JoinError {
 }
 
 fn describe_refusal(by: &NodeName, refusal: &Refusal) -> String {
-    if *refusal == Refusal::SmallerCluster {
+    if *refusal == Refusal::WrongDirection {
         format!(
             "nothing has changed: this join would put the cluster's keys at risk, because {by} has \
              keys or leaders of its own, or has left a cluster. That node has to join this one instead"
@@ -336,9 +352,9 @@ pub enum ForceLeaveError {
     /// No member has that name.
     #[error("not in the cluster")]
     NotInCluster,
-    /// This node [has no quorum](crate::Engine::is_outvoted). Nothing has changed.
+    /// This node [has no quorum](crate::Engine::lacks_quorum_to_remove). Nothing has changed.
     #[error("this node has no quorum")]
-    Outvoted,
+    NoQuorum,
 }
 
 /// The tags exceed [`TAGS_BYTES_MAX`](crate::member::TAGS_BYTES_MAX).

@@ -1,18 +1,21 @@
 //! The rank of the local node, and whether another node is in its cluster.
+//!
+//! A node's *side* is the members that it is in contact with: a whole cluster, one part of a partitioned
+//! cluster, or a group of new nodes. Its [`Rank`] says how much the node would lose by moving to another cluster.
 
 use std::time::Duration;
 
 use crate::context::Context;
-use crate::members::local::Footing;
+use crate::members::local::QuorumBasis;
 use crate::model::config::QuorumRule;
 use crate::model::identity::{Identity, Rank, Side};
 use crate::model::name::NodeId;
 use crate::wire::message::{Claim, ClusterId};
 
-/// What the node says about its side.
+/// The rank and identity that the node states in its join requests and grants.
 pub(crate) fn own(cx: &Context<'_>) -> Side {
     let local = cx.local;
-    if let Some(side) = local.borrowed_side() {
+    if let Some(side) = local.provisional_side() {
         return side;
     }
     let singleton = if local.has_discovery() {
@@ -20,16 +23,16 @@ pub(crate) fn own(cx: &Context<'_>) -> Side {
     } else {
         Rank::Standalone
     };
-    let (rank, founded) = match local.footing() {
-        Footing::New => (Rank::New, None),
-        Footing::Voted(identity) => (rank_of_member(cx, Some(identity)), Some(identity.0)),
-        Footing::Counting if local.is_admitted() => (rank_of_member(cx, None), None),
-        Footing::Counting | Footing::Awaiting => (singleton, None),
+    let (rank, founded) = match local.quorum_basis() {
+        QuorumBasis::New => (Rank::New, None),
+        QuorumBasis::Voted(identity) => (rank_of_member(cx, Some(identity)), Some(identity.0)),
+        QuorumBasis::MemberList if local.is_admitted() => (rank_of_member(cx, None), None),
+        QuorumBasis::MemberList | QuorumBasis::AwaitingVoters => (singleton, None),
         // A node that has left returns when its discovery is enabled, whatever it has done since.
-        Footing::Alone(since) if local.has_lease() && !local.has_left_before() => {
+        QuorumBasis::Alone(since) if local.has_lease() && !local.has_left_before() => {
             (Rank::Bound, Some(since))
         }
-        Footing::Alone(since) => (singleton, Some(since)),
+        QuorumBasis::Alone(since) => (singleton, Some(since)),
     };
     Side {
         rank,
@@ -39,18 +42,18 @@ pub(crate) fn own(cx: &Context<'_>) -> Side {
     }
 }
 
-/// The size that the node gives its side.
+/// The size that the node states for its side. It orders sides of equal rank and age.
 pub(crate) fn claim(cx: &Context<'_>) -> Claim {
     if !cx.local.is_forming() {
         Claim::Members(cx.size_on_wire())
-    } else if cx.local.is_admitted() && cx.local.has_moved() {
+    } else if cx.local.is_admitted() && cx.local.has_unique_cluster_id() {
         Claim::Entered
     } else {
         Claim::New
     }
 }
 
-/// An identity without keys or leases stays young until discovery has had the time to find an older one.
+/// A cluster without keys or leases stays young until discovery has had the time to find an older one.
 fn rank_of_member(cx: &Context<'_>, identity: Option<Identity>) -> Rank {
     let now_ms = cx.now.as_micros() / 1000;
     let age = identity.map(|it| Duration::from_millis(it.0.started_ms().abs_diff(now_ms)));
@@ -59,23 +62,23 @@ fn rank_of_member(cx: &Context<'_>, identity: Option<Identity>) -> Rank {
         // Programs that need no quorum have no operator to join two groups that have started apart.
         is_old && cx.config.quorum != QuorumRule::None
     } else {
+        // An operator who joined these nodes by command meant them to stay together.
         is_old || identity.is_none() || cx.local.has_joined_by_command()
     };
-    let has_keys = || (cx.roster.announcements()).any(|(_, said)| said.words.holds_keys);
-    if is_settled || cx.local.has_lease() || has_keys() {
+    if is_settled || cx.local.has_lease() || cx.roster.has_holder() {
         Rank::Bound
     } else {
         Rank::Young
     }
 }
 
-/// Whether a node that the local one does not list may draw it away.
-pub(crate) fn may_be_drawn(cx: &Context<'_>) -> bool {
+/// Whether the node may still move to another cluster without a command.
+pub(crate) fn is_unbound(cx: &Context<'_>) -> bool {
     own(cx).rank < Rank::Bound
 }
 
 pub(crate) fn has_keys(cx: &Context<'_>) -> bool {
-    cx.local.profile().announcement().words.holds_keys
+    cx.local.profile().version.state().holds_keys
 }
 
 /// Whether a node is or was a member.

@@ -40,7 +40,7 @@ use std::time::Duration;
 use crate::context::Shared;
 use crate::context::decision_log::Finding;
 use crate::context::dial_budget::DialBudget;
-use crate::context::output::{Downed, Membership, Output, Partition, Signal, TagsError};
+use crate::context::output::{Downed, Membership, Output, Partition, Signal, TagsError, Update};
 use crate::context::stats::Stats;
 use crate::detector::Detector;
 use crate::gossip::anti_entropy::AntiEntropy;
@@ -48,7 +48,7 @@ use crate::gossip::dissemination::Dissemination;
 use crate::joining::formation::Formation;
 pub use crate::joining::formation::{DiscoveryStep, SeedFault};
 pub use crate::joining::lifecycle::Departure;
-use crate::joining::lifecycle::Lifecycle;
+use crate::joining::lifecycle::MembershipLifecycle;
 use crate::joining::meeting::Meetings;
 pub use crate::members::KnownPeer;
 use crate::members::local::LocalNode;
@@ -58,6 +58,7 @@ use crate::model::member::{
     Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State, tags_fit,
 };
 use crate::model::name::{NodeId, NodeName};
+use crate::model::release::Version;
 use crate::model::time::Instant;
 use crate::partition::diagnosis::Partitions;
 use crate::partition::reconnect::Reconnect;
@@ -80,7 +81,7 @@ pub struct Start {
     pub instance: Instance,
     /// The Convoke release that the node runs, such as `0.4.0`, in at most 64 bytes. Peers refuse
     /// a release that is too old, so do not pass the application's version.
-    pub version: Arc<str>,
+    pub version: Version,
     /// The node's tags. They must satisfy [`tags_fit`], or peers reject the node's profile.
     pub tags: BTreeMap<String, String>,
     /// The configured cluster name.
@@ -105,7 +106,7 @@ pub struct Engine {
     detector: Detector,
     dissemination: Dissemination,
     anti_entropy: AntiEntropy,
-    lifecycle: Lifecycle,
+    lifecycle: MembershipLifecycle,
     formation: Formation,
     meetings: Meetings,
     reconnect: Reconnect,
@@ -123,6 +124,8 @@ pub struct Engine {
     declared: declared::Declared,
     is_leave_unconfirmed: bool,
     changes_of_cluster: u32,
+    /// Whether an [`Output::Changed`] was polled since the last [`Engine::assess_contact`].
+    has_unassessed_change: bool,
     dial_budget: DialBudget,
 }
 
@@ -156,7 +159,7 @@ impl Engine {
             detector: Detector::new(&mut shared.at(now)),
             dissemination: Dissemination::new(&shared.at(now)),
             anti_entropy: AntiEntropy::default(),
-            lifecycle: Lifecycle::default(),
+            lifecycle: MembershipLifecycle::default(),
             formation: Formation::new(now, &membership),
             meetings: Meetings::default(),
             reconnect: Reconnect::new(now),
@@ -171,6 +174,7 @@ impl Engine {
             declared: declared::Declared::default(),
             is_leave_unconfirmed: false,
             changes_of_cluster: 0,
+            has_unassessed_change: false,
             dial_budget: DialBudget::default(),
             shared,
         };
@@ -236,10 +240,10 @@ impl Engine {
     /// Replaces the version in this node's profile, and tells the other members.
     ///
     /// # Panics
-    /// If it is longer than 64 bytes.
-    pub fn set_version(&mut self, now: Instant, version: &str) {
-        assert!(version.len() <= 64, "a version has at most 64 bytes");
-        self.edit_profile(now, |profile| profile.version = version.into());
+    /// If its encoded form is longer than 64 bytes.
+    pub fn set_version(&mut self, now: Instant, version: Version) {
+        assert!(version.may_be_sent(), "a version has at most 64 bytes");
+        self.edit_profile(now, |profile| profile.version = version);
     }
 
     fn edit_profile(&mut self, now: Instant, edit: impl FnOnce(&mut Profile)) {
@@ -251,7 +255,13 @@ impl Engine {
             self.shared.local.set_profile(profile);
         } else if profile != **self.profile() {
             profile.life = profile.life.above(Incarnation(0));
+            // Edits between two polls are one update, so that tags and the reason for their change arrive together.
+            let unpolled = self.shared.outbox.take_update(profile.id());
+            let before = unpolled.map_or_else(|| self.profile().clone(), |update| update.before);
             self.announce(now, profile);
+            if let Some(update) = Update::between(before, self.profile()) {
+                self.shared.outbox.push(Output::Updated(update));
+            }
         }
     }
 
@@ -279,6 +289,7 @@ impl Engine {
         });
         if let Some(Output::Changed(id)) = output {
             self.shared.roster.record_change(id);
+            self.has_unassessed_change = true;
         }
         output.unwrap_or_else(|| self.poll_components())
     }

@@ -144,10 +144,10 @@ impl Checks {
         }
         match signal {
             // A node that learns of its removal during a join goes on with that join.
-            Signal::Resume(Change::Removed, true) if self.joining.contains(&node) => {
+            Signal::Resume(Change::Removed) if self.joining.contains(&node) => {
                 self.asked.insert(node);
             }
-            Signal::Resume(Change::Leave | Change::Removed, true) => {
+            Signal::Resume(Change::Leave | Change::Removed) => {
                 self.gone.insert(node);
                 self.asked.remove(&node);
             }
@@ -279,7 +279,7 @@ mod tests {
 
     fn force_leave(world: &mut World<Engine>, by: usize, node: usize) {
         let name = world.nodes[node].name.clone();
-        let done = world.tell(by, |engine, now| engine.remove(now, &name));
+        let done = world.remove(by, &name);
         done.expect("it is a member");
         world.run_for(s(5));
     }

@@ -1,29 +1,30 @@
 //! Executes the engine's outputs: sends packets, stores state and publishes changes.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use convoke_core::message::Refusal;
-use convoke_core::output::{JoinError, Keys};
+use convoke_core::output::{Intent, JoinError, Keys};
 use convoke_core::remedy::{self, Circumstances};
+use convoke_core::voting::Removal;
 use convoke_core::{Class, Event, Instant, NodeId, Output, Signal, Target, Transmit, codec};
 
 use super::Driver;
 use crate::driver::callbacks::Call;
-use crate::driver::joining::is_request_of_join;
 use crate::links::crash_hints::check_host;
 use crate::links::quic::link::Close;
 use crate::links::shared::command::LeaveEnd;
 use crate::links::shared::input::Input;
 use crate::net::failure::{Cause, Failure};
-use crate::seeds::dials::is_request_of_discovery;
 
 /// How long connections to a departed member stay open for packets in transit.
 const LINGER_MIN: Duration = Duration::from_millis(500);
 
-/// The result of a join or leave that the application may be waiting for.
+/// The result of a join, leave or removal that the application may be waiting for.
 enum Outcome {
     Join(Result<Keys, JoinError>),
     Leave,
+    Removal(NodeId, Removal),
 }
 
 impl Driver {
@@ -35,21 +36,17 @@ impl Driver {
         let mut elections = None;
         loop {
             match self.engine.poll_output() {
-                Output::Transmit(Transmit { to, packet, .. })
-                    if is_request_of_discovery(&packet) =>
-                {
-                    self.ask_seed(now, to, packet);
-                }
-                Output::Transmit(Transmit { to, packet, .. }) if is_request_of_join(&packet) => {
-                    self.ask_to_join(now, to, &packet);
-                }
-                Output::Transmit(Transmit { to, class, packet }) => {
-                    self.transmit(now, to, class, codec::encode(&packet));
-                }
+                Output::Transmit(transmit) => self.on_transmit(now, transmit),
                 Output::PortCheck(contact) => {
                     self.dials.expect_silence(now);
                     self.checker.check_port(contact);
                 }
+                // The `Output::Updated` that follows also has the previous tags.
+                Output::Event(Event::TagsChanged(_)) => {}
+                Output::Updated(update) => self.publisher.on_updated(update),
+                Output::MembersReset => self.publisher.on_members_reset(),
+                Output::Moved(keys) => self.publisher.on_moved(keys),
+                Output::DeclaredFailed => self.publisher.on_declared_failed(&self.engine),
                 Output::Event(event) => self.on_event(now, event),
                 Output::Signal(signal) => self.on_signal(signal, &mut ended),
                 Output::Changed(id) => {
@@ -83,7 +80,7 @@ impl Driver {
         if has_changed {
             self.observer.watch(&self.engine.watched(now));
         }
-        if (has_changed || self.engine.is_contact_in_doubt()) && self.engine.assess_contact(now) {
+        if self.engine.assess_contact(now) {
             self.publisher.on_whole_changed();
         }
         if self.absent.due.is_some_and(|due| due <= now) {
@@ -94,14 +91,37 @@ impl Driver {
         if let Some(elections) = elections {
             self.shared.elections.send_replace(elections.into());
         }
-        // Replies follow publication, so that a caller finds its join or leave in the view.
+        // Replies follow publication, so that a caller finds the effect of its command in the view.
+        if !ended.is_empty() {
+            self.end_commands(ended);
+        }
+    }
+
+    fn end_commands(&mut self, ended: Vec<Outcome>) {
+        let mut removals = BTreeMap::new();
         for outcome in ended {
             match outcome {
                 Outcome::Join(result) => self.end_join(result),
                 Outcome::Leave => self.end_leave(),
+                Outcome::Removal(id, removal) => _ = removals.insert(id, removal),
             }
         }
-        self.end_removals();
+        let removals = self.replies.take_removals(&removals);
+        self.end_removals(removals);
+    }
+
+    fn on_transmit(&mut self, now: Instant, transmit: Transmit) {
+        let Transmit {
+            to,
+            class,
+            packet,
+            join_intent,
+        } = transmit;
+        match join_intent {
+            Some(Intent::Discovered) => self.ask_seed(now, to, packet),
+            Some(Intent::Explicit) => self.ask_to_join(now, to, &packet),
+            Some(Intent::Return) | None => self.transmit(now, to, class, codec::encode(&packet)),
+        }
     }
 
     fn end_leave(&mut self) {
@@ -177,10 +197,9 @@ impl Driver {
         let node = self.shared.name();
         match signal {
             Signal::Prepare(change) => self.caller.call(Call::Prepare(change)),
-            Signal::Resume(change, done) => self.caller.call(Call::Resume(change, done)),
+            Signal::Resume(change) => self.caller.call(Call::Resume(change)),
             Signal::Down(down) => self.caller.call(Call::Down(down)),
             Signal::Entered(keys) => {
-                self.publisher.on_entered(keys);
                 self.absent.overflow.take_if(|_| keys > Keys::Merged);
                 let holds_keys = self.local_state.keys.holds_keys;
                 self.checkpointer.on_entered(&self.engine, keys, holds_keys);
@@ -197,6 +216,7 @@ impl Driver {
                 tracing::info!(%node, "left the cluster");
                 ended.push(Outcome::Leave);
             }
+            Signal::RemovalEnded(id, removal) => ended.push(Outcome::Removal(id, removal)),
             Signal::Membership(membership) => {
                 let was_admitted = std::mem::replace(&mut self.is_admitted, membership.admitted);
                 if was_admitted && !membership.admitted && !membership.withdrawn {

@@ -9,8 +9,9 @@ use std::future::pending;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
+use convoke_core::output::Keys;
 use convoke_core::services::{
-    Key, KvChange, Lifecycle, Message, Now, Output, Payload, Phase, Query, QueryId, QueryReply,
+    KvChange, Lifecycle, Message, Now, Output, Payload, Phase, Query, QueryId, QueryReply,
     QueryUpdate, Rejected, Services, UserEvent,
 };
 use convoke_core::{ClusterId, Instant, NodeId, NodeName, Uncertainty};
@@ -21,7 +22,6 @@ use tokio::sync::mpsc;
 use super::conflicts::{self, Conflicts};
 use super::copies::Copies;
 use super::disk::{Disk, Flush};
-use super::fetch::Fetch;
 use super::lifecycle::Status;
 use super::links::Links;
 use super::listener::{Feed, Missed};
@@ -33,10 +33,9 @@ use crate::links::shared::Shared;
 use crate::links::shared::command::Command;
 use crate::links::shared::input::Input as DriverInput;
 use crate::storage::kv_backup::Backup;
-use crate::storage::missing_keys::MissingKeys;
 use crate::view::running::Running;
 use crate::view::serving::KeyState;
-use crate::view::{Entries, MemberState, MemberView, View};
+use crate::view::{MemberState, MemberView, Moves, View};
 
 /// Inputs that are handled between two yields.
 const BATCH_MAX: usize = 64;
@@ -81,7 +80,8 @@ pub(super) struct Task {
     pub(super) replacements: Replacements,
     pub(super) links: Arc<Links>,
     cluster: ClusterId,
-    entries: Entries,
+    /// The moves between clusters that the task has followed.
+    moves: Moves,
     /// The write that stores the keys as the latest entry has left them.
     entering: Option<Flush>,
     /// Whether the node has yet to belong to any cluster.
@@ -96,13 +96,6 @@ pub(super) struct Task {
     outline: (bool, bool),
     /// Whether the node had reached its cluster in that view, so that the list has every running owner.
     has_reached: bool,
-    /// Why the peer list may lack running owners of keys, as of that view.
-    pub(super) uncertainty: Option<Uncertainty>,
-    /// Whether the node was in a cluster when it started.
-    was_member: bool,
-    fetch: Fetch,
-    /// See [`MissingKeys::witness`].
-    pub(super) witness: Option<NodeName>,
     /// Held by the callers that wait for a handoff.
     handoff: Weak<()>,
     /// The members that do not count for any of those callers.
@@ -114,8 +107,16 @@ pub(super) struct Task {
 }
 
 impl Task {
-    pub(super) fn new(machine: Services, disk: Disk, feeds: Arc<Feeds>, links: Arc<Links>) -> Self {
+    pub(super) fn new(
+        mut machine: Services,
+        disk: Disk,
+        feeds: Arc<Feeds>,
+        links: Arc<Links>,
+    ) -> Self {
         let view = links.view();
+        if !is_new(&view) {
+            machine.restore_membership();
+        }
         Self {
             machine,
             disk,
@@ -125,7 +126,7 @@ impl Task {
             replacements: Replacements::default(),
             links,
             cluster: view.cluster_id(),
-            entries: view.entries,
+            moves: view.moves,
             entering: None,
             is_new: is_new(&view),
             members_of: Weak::new(),
@@ -133,10 +134,6 @@ impl Task {
             members_due: Instant::ORIGIN,
             outline: (false, false),
             has_reached: false,
-            uncertainty: None,
-            was_member: !is_new(&view),
-            fetch: Fetch::default(),
-            witness: None,
             handoff: Weak::new(),
             handoff_excludes: BTreeSet::new(),
             overflow_log_due: Instant::ORIGIN,
@@ -180,21 +177,22 @@ impl Task {
                     tokio::task::yield_now().await;
                 }
             }
-            self.follow_fetch(shared.now());
+            self.advance_waivers(shared.now());
             let keys = KeyState {
                 holds_keys: self.machine.holds_keys(),
-                lacks_keys: self.lacks_keys(announced.is_some_and(|it: KeyState| it.lacks_keys)),
-                is_unready: self.fetch.is_unready(),
+                lacks_keys: self.machine.lacks_keys(),
+                is_unready: self.machine.is_unready(),
             };
             if announced.replace(keys) != Some(keys) {
                 let announce = Command::AnnounceKeys(keys);
                 shared.submit(DriverInput::Command(announce)).await;
             }
             if (self.entering.take_if(|write| write.has_succeeded())).is_some() {
-                let stored = Command::KeysStored(self.entries);
+                let stored = Command::KeysStored(self.moves.entries);
                 shared.submit(DriverInput::Command(stored)).await;
             }
-            let due = wake.into_iter().chain(self.fetch.due()).min();
+            let waivers_due = self.machine.waivers_deadline();
+            let due = wake.into_iter().chain(waivers_due).min();
             let timer = async {
                 match due {
                     Some(at) => tokio::time::sleep_until(shared.clock.timer(at)).await,
@@ -219,46 +217,30 @@ impl Task {
         }
     }
 
-    fn follow_fetch(&mut self, now: Instant) {
-        // A new node lacks quorum for as long as its join takes, which says nothing about its side.
-        let is_member = self.was_member || self.has_reached;
-        let has_quorum = self.links.view().quorum();
-        (self.fetch).follow(now, self.machine.lifecycle().phase, has_quorum, is_member);
-        self.links.status.send_if_modified(|status| {
-            let before = [status.are_keys_waived, status.are_reads_waived];
-            status.are_keys_waived = self.fetch.is_waived();
-            status.are_reads_waived = self.fetch.are_reads_waived();
-            before != [status.are_keys_waived, status.are_reads_waived]
-        });
+    fn advance_waivers(&mut self, now: Instant) {
+        let access = self.machine.advance_waivers(now, &*self.links.view());
+        let publish = |status: &mut Status| std::mem::replace(&mut status.access, access) != access;
+        self.links.status.send_if_modified(publish);
     }
 
     /// Brings the published status up to date.
     pub(super) fn publish(&mut self) {
         self.execute_outputs();
-        if self.machine.has_copy() {
-            self.disk.notes.missing = MissingKeys::default();
-            self.witness = None;
-        }
         // Update the counts first, so that a node that reports being ready also reports its keys.
         {
             let (usage, mut stats) = (self.machine.usage(), lock(&self.links.stats));
             (stats.kv_keys, stats.kv_bytes) = (usage.keys as u64, usage.bytes as u64);
         }
         let view = self.links.view();
+        let access = self.machine.assess(&*view);
+        let missing = self.record_evidence();
         let was_left_alone = self.links.status.borrow().is_left_alone;
         let mut status = Status {
             lifecycle: self.machine.lifecycle(),
             is_left_alone: view.size() <= 1
                 && (was_left_alone || view.count(MemberState::Left) > 0),
-            has_reached: self.has_reached,
-            has_quorum: view.quorum(),
-            is_down: view.down().is_some(),
-            are_keys_waived: self.fetch.is_waived(),
-            are_reads_waived: self.fetch.are_reads_waived(),
-            missing: MissingKeys {
-                witness: self.witness.clone(),
-                ..self.disk.notes.missing.clone()
-            },
+            access,
+            missing,
             ..Status::default()
         };
         if status.lifecycle.phase == Phase::Draining || self.handoff.strong_count() > 0 {
@@ -311,7 +293,7 @@ impl Task {
 
     /// Drops the key-value state, except for the keys that this node owns, and keeps a backup.
     pub(super) fn clear_kv(&mut self) {
-        let count = self.entries.replaced;
+        let count = self.moves.entries.replaced;
         if let Some(former) = self.machine.clear_kv(self.now()) {
             self.disk.back_up(self.replacements.push(count, former));
         }
@@ -398,29 +380,19 @@ impl Task {
         if Weak::as_ptr(&self.members_of) == Arc::as_ptr(&view) {
             return true;
         }
-        let has_moved = (self.cluster, self.entries) != (view.cluster_id(), view.entries);
-        if has_moved {
-            self.change_cluster();
-            self.running = Running::default();
-            self.disk.on_moved();
-            self.disk.notes.missing.holders.clear();
-            let before = std::mem::replace(&mut self.entries, view.entries);
-            self.cluster = view.cluster_id();
-            if before.replaced != self.entries.replaced {
-                self.clear_kv();
-            } else if before.demoted != self.entries.demoted {
-                self.demote_kv();
-            }
-            self.disk.flush();
+        let moved = view.moves.since(self.moves);
+        if let Some(keys) = moved {
+            self.follow_move(&view, keys);
         }
         self.links.retire();
         self.is_new &= is_new(&view);
         let has_reached = view.uncertainty != Some(Uncertainty::NotReached);
         let outline = (view.quorum() && has_reached, view.size() > 1);
-        if !is_due && !has_moved && (outline, has_reached) == (self.outline, self.has_reached) {
+        if !is_due && moved.is_none() && (outline, has_reached) == (self.outline, self.has_reached)
+        {
             return false;
         }
-        self.uncertainty = view.lookup_uncertainty();
+        self.machine.set_uncertainty(view.lookup_uncertainty());
         let changes = view.changed_from(&self.running);
         if changes.len() > EDITED_PEERS_MAX {
             (self.machine).set_peers(self.now(), view.peers(), outline.0);
@@ -430,10 +402,25 @@ impl Task {
         }
         self.running = view.members.running().clone();
         self.has_reached = has_reached;
-        self.note_holders(&view);
+        self.review_evidence(&view);
         self.members_due = self.now().instant + MEMBERS_INTERVAL;
         (self.members_of, self.outline) = (Arc::downgrade(&view), outline);
         true
+    }
+
+    /// Follows the node into the cluster of `view`, with this effect on its keys.
+    fn follow_move(&mut self, view: &View, keys: Keys) {
+        self.change_cluster();
+        self.running = Running::default();
+        self.disk.on_moved();
+        self.moves = view.moves;
+        self.cluster = view.cluster_id();
+        if keys == Keys::Replaced {
+            self.clear_kv();
+        } else if keys == Keys::Demoted {
+            self.demote_kv();
+        }
+        self.disk.flush();
     }
 
     /// Moves the state machine to the new cluster. A node that enters its first cluster keeps its user
@@ -466,7 +453,8 @@ impl Task {
         while let Some(output) = self.machine.poll_output() {
             match output {
                 Output::Send(to, message) => {
-                    self.links.send(to, (self.cluster, self.entries), &message);
+                    self.links
+                        .send(to, (self.cluster, self.moves.entries), &message);
                 }
                 Output::Kv(change) => self.on_change(&change),
                 Output::Store => drop(self.disk.flush()),
@@ -517,19 +505,13 @@ impl Task {
                     .push(shared.name(), now, wall, conflict.clone());
                 conflicts::bytes(conflict)
             }
-            KvChange::Deleted(key) if self.is_in_doubt(key) => {
+            KvChange::Deleted(key) if self.machine.doubt_about(key).is_some() => {
                 (self.feeds.kv).warn(&key.name, ITEM_BYTES, &Missed::OutOfContact);
                 ITEM_BYTES
             }
             _ => ITEM_BYTES,
         };
         self.feeds.kv.publish(&change.key().name, bytes, Ok(change));
-    }
-
-    /// Whether the key's owner may be running, although this node does not show the key.
-    pub(super) fn is_in_doubt(&self, key: &Key) -> bool {
-        let is_other = |owner: &NodeName| owner != self.links.shared.name();
-        self.uncertainty.is_some() && key.owner.as_ref().is_some_and(is_other)
     }
 
     fn on_overflow(&mut self) {

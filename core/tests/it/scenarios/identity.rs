@@ -3,7 +3,7 @@
 use std::assert_matches;
 
 use convoke_core::output::Keys;
-use convoke_core::release::Words;
+use convoke_core::release::{AnnouncedState, Version};
 use convoke_core::voting::{Bootstrap, NoQuorum};
 use convoke_core::{ClusterId, Config, Departure, DiscoveryStep, Hazard, Identity, Signal, State};
 
@@ -56,12 +56,12 @@ impl Fleet {
     }
 
     pub(super) fn store_key(&mut self, node: usize) {
-        let words = Words {
+        let state = AnnouncedState {
             holds_keys: true,
-            ..Words::default()
+            ..AnnouncedState::default()
         };
         (self.world).tell(node, |engine, now| {
-            engine.set_version(now, &words.version());
+            engine.set_version(now, Version::local(state));
         });
     }
 
@@ -389,9 +389,7 @@ fn a_host_that_returns_cannot_evict_its_successor() {
 fn a_removed_node_has_no_quorum_until_it_leaves() {
     let mut world = seeded::cluster(1, 3);
     let name = world.nodes[2].name.clone();
-    world
-        .tell(0, |engine, now| engine.remove(now, &name))
-        .unwrap();
+    world.remove(0, &name).unwrap();
     for _ in 0..2 {
         world.run_for(s(10));
         assert_eq!(with_quorum(&world), [0, 1]);

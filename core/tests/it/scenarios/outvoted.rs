@@ -10,12 +10,12 @@ use super::{World, group, ms, s, settled};
 
 fn remove(world: &mut World, by: usize, node: usize) -> Result<Removal, ForceLeaveError> {
     let name = world.nodes[node].name.clone();
-    world.tell(by, |engine, now| engine.remove(now, &name))
+    world.remove(by, &name)
 }
 
-fn outvoted(world: &World) -> Vec<usize> {
+fn without_quorum(world: &World) -> Vec<usize> {
     let mut nodes = world.running();
-    nodes.retain(|&node| world.nodes[node].engine().is_outvoted());
+    nodes.retain(|&node| world.nodes[node].engine().lacks_quorum_to_remove());
     nodes
 }
 
@@ -53,7 +53,7 @@ fn only_a_side_with_quorum_or_half_of_a_pair_removes_members() {
             },
         );
         assert_eq!(
-            outvoted(&world),
+            without_quorum(&world),
             group(expected.start, expected.end),
             "{case}"
         );
@@ -62,11 +62,11 @@ fn only_a_side_with_quorum_or_half_of_a_pair_removes_members() {
             assert_eq!(result, Ok(Removal::Asserted), "{case}");
             continue;
         }
-        assert_eq!(result, Err(ForceLeaveError::Outvoted), "{case}");
+        assert_eq!(result, Err(ForceLeaveError::NoQuorum), "{case}");
         world.network.mend();
         world.run_for(s(60));
         assert!(world.agree(&group(0, size)), "{case}");
-        assert_eq!(outvoted(&world), [0; 0], "{case}");
+        assert_eq!(without_quorum(&world), [0; 0], "{case}");
     }
 }
 
@@ -76,17 +76,32 @@ fn half_of_the_voters_need_the_override_after_a_power_cut() {
     (0..6).for_each(|node| world.crash(node));
     world.start(0);
     world.run_for(s(8));
-    assert_eq!(outvoted(&world), [0]);
+    assert_eq!(without_quorum(&world), [0]);
     (1..3).for_each(|node| world.start(node));
     world.run_for(s(30));
-    assert_eq!(remove(&mut world, 0, 5), Err(ForceLeaveError::Outvoted));
+    assert_eq!(remove(&mut world, 0, 5), Err(ForceLeaveError::NoQuorum));
     let name = world.nodes[5].name.clone();
-    let insisted = world.tell(0, |engine, now| {
-        engine.remove_without_quorum(now, &name, None)
-    });
+    let insisted = world.remove_without_quorum(0, &name);
     assert_eq!(insisted, Ok(Removal::Asserted));
     world.run_for(s(10));
     assert_eq!(with_quorum(&world), group(0, 3));
+}
+
+#[test]
+fn a_command_without_quorum_reports_wrong_names_and_removes_nobody() {
+    let mut world = split(4, 2, Config::lan());
+    let stranger = world.add_down();
+    let names = [0, stranger, 2, 3].map(|node| world.nodes[node].name.clone());
+    let mut remove =
+        |without_quorum| world.tell(0, |it, now| it.remove(now, &names, without_quorum));
+    let wrong = [ForceLeaveError::Myself, ForceLeaveError::NotInCluster].map(Err);
+    let refused = remove(false);
+    assert_eq!(refused[..2], wrong);
+    assert_eq!(refused[2..], vec![Err(ForceLeaveError::NoQuorum); 2]);
+    let insisted = remove(true);
+    assert_eq!(insisted[..2], wrong);
+    assert_eq!(insisted[2], Ok(Removal::Asserted));
+    assert!(insisted[3].is_ok());
 }
 
 #[test]
@@ -99,7 +114,7 @@ fn the_survivor_of_a_pair_needs_no_override_after_its_restart() {
 }
 
 #[test]
-fn the_half_that_loses_a_tie_is_outvoted() {
+fn the_half_that_loses_a_tie_has_no_quorum() {
     for size in [2, 4] {
         let config = Config {
             quorum_tie: QuorumTie::Oldest,
@@ -109,7 +124,7 @@ fn the_half_that_loses_a_tie_is_outvoted() {
         let mut losers = group(0, size);
         losers.retain(|node| !with_quorum(&world).contains(node));
         assert_eq!(losers.len(), size / 2);
-        assert_eq!(outvoted(&world), losers);
+        assert_eq!(without_quorum(&world), losers);
     }
 }
 
@@ -123,7 +138,7 @@ fn a_cut_off_host_removes_nobody_at_any_moment() {
             let result = remove(&mut world, 0, 1 + step % (size - 1));
             let is_held_back = matches!(
                 result,
-                Ok(Removal::Pending) | Err(ForceLeaveError::Outvoted)
+                Ok(Removal::Pending) | Err(ForceLeaveError::NoQuorum)
             );
             assert!(is_held_back, "{size} members, step {step}: {result:?}");
             world.run_for(ms(250));
@@ -169,9 +184,9 @@ fn a_node_that_has_not_noticed_a_cut_removes_no_worker() {
         world.network.unplug(by);
         assert_eq!(remove(&mut world, by, 6), Ok(Removal::Pending));
         world.run_for(s(30));
-        let removal = world.nodes[by].engine().removal(&world.nodes[6].name);
-        assert_eq!(removal, Removal::Unconfirmed);
-        assert_eq!(remove(&mut world, by, 6), Err(ForceLeaveError::Outvoted));
+        let ended = world.ended_removals(by, &world.nodes[6].name);
+        assert_eq!(ended, [Removal::Unconfirmed]);
+        assert_eq!(remove(&mut world, by, 6), Err(ForceLeaveError::NoQuorum));
         world.network.mend();
         world.run_for(s(60));
         assert!(world.agree(&group(0, 7)));
