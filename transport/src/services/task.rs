@@ -43,8 +43,6 @@ const BATCH_MAX: usize = 64;
 const INLINE_ENTRIES_MAX: usize = 8192;
 /// Minimum time between two updates of the peer list, unless an input needs one.
 const MEMBERS_INTERVAL: Duration = Duration::from_millis(50);
-/// When more members have changed, it is quicker to build the peer list again than to edit it.
-const EDITED_PEERS_MAX: usize = 1024;
 /// Time between two log lines about refused data.
 const OVERFLOW_LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Bytes charged for a queued item in addition to its payload.
@@ -394,12 +392,8 @@ impl Task {
         }
         self.machine.set_uncertainty(view.lookup_uncertainty());
         let changes = view.changed_from(&self.running);
-        if changes.len() > EDITED_PEERS_MAX {
-            (self.machine).set_peers(self.now(), view.peers(), outline.0);
-        } else {
-            let peers = changes.map(|(id, member)| (id, member.and_then(MemberView::peer)));
-            self.machine.update_peers(self.now(), peers, outline.0);
-        }
+        let peers = changes.map(|(id, member)| (id, member.and_then(MemberView::peer)));
+        self.machine.update_peers(self.now(), peers, outline.0);
         self.running = view.members.running().clone();
         self.has_reached = has_reached;
         self.review_evidence(&view);

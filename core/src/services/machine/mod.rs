@@ -188,7 +188,7 @@ impl Services {
         self.change_peers(now, has_quorum, |all| all.replace(peers));
     }
 
-    /// Like [`Services::set_peers`] for a few members, whatever the size of the cluster. `None` stands for
+    /// Like [`Services::set_peers`] for only the members that have changed. `None` stands for
     /// one that is not running.
     #[doc(hidden)]
     pub fn update_peers(
