@@ -18,6 +18,9 @@ pub trait ClusterView {
     /// Whether any holder is running, which may be this node.
     fn has_running_holder(&self) -> bool;
 
+    /// Whether any listed member is a holder, or was when it last ran. Takes constant time.
+    fn lists_holder(&self) -> bool;
+
     /// The other members that are holders, or were when they last ran.
     fn holders(&self) -> impl Iterator<Item = &NodeName>;
 

@@ -36,7 +36,7 @@ impl Evidence {
         // that is down or reaped still counts.
         self.holders.retain(|name| !view.runs_without_keys(name));
         // The list takes a pass over all members, and a cluster without keys would make it at every change.
-        if view.has_running_holder() {
+        if view.lists_holder() {
             let mut listed = view.holders();
             while self.holders.len() < HOLDERS_MAX
                 && let Some(holder) = listed.next()

@@ -63,6 +63,10 @@ impl ClusterView for View {
         self.among(&[Member::Holder]).next().is_some()
     }
 
+    fn lists_holder(&self) -> bool {
+        self.holders().next().is_some()
+    }
+
     fn holders(&self) -> impl Iterator<Item = &NodeName> {
         self.among(&[Member::Holder, Member::FailedHolder])
     }
@@ -267,6 +271,16 @@ fn a_fetch_of_thirty_seconds_makes_a_node_unready_while_it_has_quorum() {
     cluster.act(0, Services::drain);
     run(&mut cluster, &without_quorum, secs(5));
     assert!(is_unready(&cluster), "a stopping node announces no change");
+}
+
+/// The driver shows the members at intervals, so a holder can join and fail between two of them.
+#[test]
+fn a_holder_that_was_never_seen_running_is_awaited() {
+    let mut cluster = without_holder();
+    let view = View::with_quorum(&[(9, Member::FailedHolder)]);
+    run(&mut cluster, &view, secs(20));
+    assert_eq!(get(&cluster, "key"), Err(LACKS_KEYS));
+    assert!(cluster.services(0).lacks_keys());
 }
 
 #[test]

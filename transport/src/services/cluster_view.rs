@@ -22,6 +22,10 @@ impl ClusterView for View {
         self.has_holder()
     }
 
+    fn lists_holder(&self) -> bool {
+        self.members.lists_holder()
+    }
+
     fn holders(&self) -> impl Iterator<Item = &NodeName> {
         let is_holder = |it: &&MemberView| it.name != self.local && it.announced().holds_keys;
         self.unordered_members()

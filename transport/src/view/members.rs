@@ -31,8 +31,10 @@ pub(crate) struct Members {
 struct Derived {
     /// Indexed by state.
     counts: [usize; MemberState::ALL.len()],
-    /// The number of members that may hold keys.
+    /// The number of running members that announce keys.
     holders: usize,
+    /// The same for all members, by their last profiles.
+    listed_holders: usize,
     /// The number of running workers.
     workers: usize,
     /// See [`Members::troubled`]. After the loss of a zone, looking each up by its ID and sorting them would
@@ -60,6 +62,10 @@ impl Members {
 
     pub(crate) fn has_holder(&self) -> bool {
         self.derived.holders > 0
+    }
+
+    pub(crate) fn lists_holder(&self) -> bool {
+        self.derived.listed_holders > 0
     }
 
     pub(crate) fn workers(&self) -> usize {
@@ -149,11 +155,13 @@ impl Derived {
         if let Some(before) = before {
             self.counts[before.state as usize] -= 1;
             self.holders -= usize::from(is_holder(before));
+            self.listed_holders -= usize::from(before.announced().holds_keys);
             self.workers -= usize::from(is_running_worker(before));
         }
         if let Some(after) = after {
             self.counts[after.state as usize] += 1;
             self.holders += usize::from(is_holder(after));
+            self.listed_holders += usize::from(after.announced().holds_keys);
             self.workers += usize::from(is_running_worker(after));
         }
         match [before, after].map(|it| it.filter(is_troubled)) {
@@ -239,13 +247,15 @@ mod tests {
     }
 
     #[test]
-    fn the_workers_and_the_troubled_members_follow_every_change() {
+    fn the_workers_the_holders_and_the_troubled_members_follow_every_change() {
         for seed in 0..40 {
             let mut history = History::new(seed);
             for _ in 0..50 {
                 let members = history.step().members;
                 let workers = members.iter().filter(|it| is_running_worker(it));
                 assert_eq!(members.workers(), workers.count(), "seed {seed}");
+                let lists_holder = members.iter().any(|it| it.announced().holds_keys);
+                assert_eq!(members.lists_holder(), lists_holder, "seed {seed}");
                 let expected = members.iter().filter(is_troubled);
                 assert!(expected.eq(members.troubled()), "seed {seed}");
             }
