@@ -86,7 +86,7 @@ pub fn main() -> anyhow::Result<()> {
     for members in &args.members {
         for (subject, peer) in &subjects {
             let mut run = Run::new(format!("{members} members{subject}"));
-            namespace::supervise(&mut run, &(members, peer), deadline)?;
+            namespace::supervise(&mut run, (members, peer), deadline)?;
             runs.push(run);
         }
     }
