@@ -84,8 +84,8 @@ impl Engine {
             self.vote(now, |voting, fleet| voting.dismiss(fleet, id, life));
             return Removal::Pending;
         }
-        // A voter that loses its seat without a vote changes who can have quorum, even if the quorum rule
-        // counts members and is met.
+        // Removing a voter without a vote changes which side can have a quorum of the voters. That rests on
+        // the operator's assertion even if this node has quorum by a rule that counts members.
         let voter = voting.and_then(|voting| voting.removable(&self.shared.roster, id));
         let is_asserted = voter.is_some() || !self.has_quorum();
         self.announce_removal(now, id, life);
@@ -99,7 +99,8 @@ impl Engine {
 
     /// Ends the removals whose vote has succeeded, or has been given up.
     pub(super) fn end_removals(&mut self, now: Instant) {
-        // An announcement is an input to voting, and so calls this again. Take all of them first.
+        // Announcing a removal is an input to voting, which calls this function again. So all ended
+        // removals are taken before the first is announced.
         let voted: Vec<_> = std::iter::from_fn(|| self.quorum.take_removal()).collect();
         let abandoned = self.quorum.take_abandoned_removals();
         self.announce_voted_removals(now, &voted);

@@ -10,9 +10,10 @@ use crate::model::uncertainty::Uncertainty;
 /// What a request needs before the node may carry it out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
-    /// A stale read, a read or write of the node's own key, or an event that the caller sends without quorum.
+    /// A stale read, a write of the node's own key, a read of such a key that it has stored, or an event that
+    /// the caller sends without quorum.
     Nothing,
-    /// A read.
+    /// Any other read, unless [`Need::StoredKey`] applies. The node must have the cluster's keys.
     Keys,
     /// A read of a key that the node has stored.
     StoredKey,
@@ -20,7 +21,7 @@ pub enum Need {
     Quorum,
     /// A write of a cluster-wide key.
     KeysAndQuorum,
-    /// Such a write that the caller makes without quorum.
+    /// A write of a cluster-wide key, for which the caller does not require quorum.
     LastKnownKeys,
 }
 
@@ -51,13 +52,15 @@ pub enum Denial {
 /// The needs that a node meets at one moment. A driver publishes it for the requests that wait.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Access {
+    /// Whether the node has the cluster's keys, or has concluded that it lacks none.
     pub(super) is_synchronized: bool,
     /// Whether the node has reached its cluster, and so knows which owners of keys are running.
     pub(super) has_reached: bool,
     pub(super) has_quorum: bool,
     pub(super) is_down: bool,
-    /// The two [waivers](super::waivers) of a node without quorum.
+    /// Whether a member has lacked quorum long enough to [serve without the keys](super::waivers).
     pub(super) are_keys_waived: bool,
+    /// Whether the node has lacked quorum long enough to answer reads of its stored keys.
     pub(super) are_reads_waived: bool,
     /// Whether there is any [evidence](super::evidence) of missing keys, and whether a file is part of it.
     pub(super) has_evidence: bool,
@@ -90,8 +93,8 @@ impl Access {
             // A member without quorum cannot learn whether its keys are current, so it is enough that it
             // knows of none that it lacks.
             Need::LastKnownKeys if self.are_keys_waived && !self.has_evidence => Ok(()),
-            // Nor can it learn of a later value, so it gives the stored one. But a damaged log may have
-            // brought back a value that the node itself had replaced.
+            // A node without quorum may be unable to learn of a later value, so it returns the stored one,
+            // unless a file is among its evidence: a damaged log may have restored an overwritten value.
             Need::StoredKey if self.are_reads_waived && !self.has_files => Ok(()),
             Need::LastKnownKeys | Need::StoredKey => self.check(Need::Keys),
             Need::KeysAndQuorum => {

@@ -30,12 +30,12 @@ impl Evidence {
         self.holders.is_empty() && !self.has_files && self.waiting_member.is_none()
     }
 
-    /// Follows the members, on a node without a copy.
+    /// Updates the evidence from the member list. Only for a node that has never had the cluster's keys.
     pub(super) fn collect(&mut self, view: &impl ClusterView) {
         // A holder that has returned without keys has lost or deleted them, so waiting is of no use. One
         // that is down or reaped still counts.
         self.holders.retain(|name| !view.runs_without_keys(name));
-        // The list takes a pass over all members, and a cluster without keys would make it at every change.
+        // `holders` scans all members. Without this check, a cluster without keys would scan at every change.
         if view.lists_holder() {
             let mut listed = view.holders();
             while self.holders.len() < HOLDERS_MAX
@@ -53,7 +53,8 @@ impl Evidence {
         };
     }
 
-    /// Whether to announce that this node waits for a holder, given whether it does so already.
+    /// Whether this node's profile should announce that it waits for a holder. `is_announced` is the
+    /// previous result.
     pub(super) fn is_to_announce(&self, is_announced: bool, view: &impl ClusterView) -> bool {
         // Only first-hand evidence is announced, or two nodes could keep each other waiting.
         let knows_holder = !self.holders.is_empty();

@@ -1,9 +1,11 @@
 //! Decides when a node serves although it lacks the cluster's keys, and when that lack takes it out of service.
 //!
-//! A node that serves without the keys may use outdated settings, so it holds no tags until it has them, and
-//! announces a fetch that does not end. But without quorum, no member of its side may be able to tell which
-//! keys exist, and all of them would be out of service. So both rules are waived for a member without quorum.
-//! Somewhat later, it also answers reads of the keys that it has stored.
+//! A node that serves without the keys may use outdated settings. Two rules prevent that: it holds no tags
+//! until it has the keys, and it announces that it is unready if the fetch takes [`UNREADY_AFTER`].
+//!
+//! On a side without quorum, possibly no member can tell which keys exist, and the rules would take all of
+//! them out of service. So both are waived for a member that has lacked quorum for [`WAIVED_AFTER`]. After
+//! [`READS_WAIVED_AFTER`] without quorum, a node also answers reads of the keys that it has stored.
 
 use std::time::Duration;
 

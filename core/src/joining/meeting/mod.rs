@@ -165,7 +165,8 @@ fn follows(
     // without it may be the remains of an earlier cluster. The node must also have looked for that cluster.
     let may_take_keys =
         offer.quorum && (asked.cause != Cause::Yielded || has_missed(cx, formation, offer));
-    // Nor does a node that works move to a side where it would wait for an operator.
+    // The node stays if the move would put its keys at risk, or if it has quorum and would need an operator to
+    // regain it on the seed's side.
     let is_held = (side::has_keys(cx) && !may_take_keys) || (has_quorum && offer.is_dead_end);
     match asked.cause {
         // The node has no cluster to lose, and follows the member that admitted it, whatever their ranks.
@@ -183,9 +184,9 @@ fn follows(
 }
 
 /// Whether a singleton runs alone only because it failed to find the cluster that now contacts it, like a seed
-/// whose disk was erased and whose network came up late. It looked for a cluster at this start, and this one was
-/// running then and knows its name. Any other cluster may have a wrong seed, or be an old host of a cluster that
-/// was given up.
+/// whose disk was erased and whose network came up late. That is so if the node looked for a cluster at this
+/// start, and the contacting cluster was already running and knows the node's name. Otherwise the contact may
+/// come from a cluster with a wrong seed address, or from a leftover host of an abandoned cluster.
 fn has_missed(cx: &Context<'_>, formation: &Formation, offer: &JoinGranted) -> bool {
     let started = cx.local.profile().instance;
     let was_running = offer.members.iter().any(|it| it.instance < started);
@@ -196,8 +197,11 @@ fn is_higher(cx: &Context<'_>, own: Side, grant: &Grant) -> bool {
     grant.message.side.precedence(grant.message.cluster) > own.precedence(cx.local.cluster())
 }
 
-/// Decides on the grant of an explicit join. It moves the node, unless it was evidently meant to add the
-/// target: a member that moved to a single host would leave its keys and its seeds behind.
+/// Decides on the grant of an explicit join.
+///
+/// If the seed is in another cluster, the node moves there. The exception is a working member that joins a single
+/// host: it adds that host instead, because a move would leave its keys and its seeds behind. Within one cluster,
+/// the node merges, unless a removal has separated it from the seed.
 pub(crate) fn on_explicit_grant(cx: &Context<'_>, grant: &Grant, has_quorum: bool) -> Step {
     let local = cx.local;
     let is_among_new_nodes = local.quorum_basis() == QuorumBasis::New && local.is_admitted();
@@ -208,7 +212,7 @@ pub(crate) fn on_explicit_grant(cx: &Context<'_>, grant: &Grant, has_quorum: boo
         && local.has_discovery()
         && cx.roster.present() > 1;
     let is_single = grant.message.side.identity.is_none() && grant.message.size <= 1;
-    // Within one cluster, there is something to merge only if the two were apart.
+    // Applies only within one cluster. If the seed is a running member, the two already exchange their keys.
     let keys = if grant.may_have_keys() && !cx.roster.is_present(grant.seed.id()) {
         Keys::Merged
     } else {

@@ -18,8 +18,8 @@ use crate::voting::voters::Version;
 pub enum Removal {
     /// The member is removed.
     Done,
-    /// The member is removed without a vote, because this node had no quorum. The operator has
-    /// asserted that no other side has quorum.
+    /// The member is removed without a vote, because this node had no quorum, or no quorum of
+    /// the voters. The operator has asserted that no other side has quorum.
     Asserted,
     /// The voters have yet to agree. [`Signal::RemovalEnded`](crate::Signal::RemovalEnded) follows.
     Pending,
@@ -100,7 +100,8 @@ impl Removals {
         std::mem::take(&mut self.abandoned)
     }
 
-    /// Takes a member that has no seat in a set that was chosen after the command.
+    /// Takes one removal whose vote has succeeded: a set has been chosen since the command, and the
+    /// member has no seat in it, nor in a successor that this node has accepted.
     pub(in crate::voting) fn take_unseated(
         &mut self,
         record: &VoteRecord,

@@ -29,10 +29,11 @@ impl MembershipLifecycle {
             request,
         };
         let applicant = self.screen(cx, formation, applicant, closed)?;
-        // The engine tells it that this is the wrong cluster, so its name needs no check.
+        // The engine tells this applicant that it has reached the wrong cluster, so its name needs no check.
         if applicant.is_looking_for_other_cluster(cx) {
             return Some(applicant);
         }
+        // Without autoheal, only an operator may merge the sides of a partition, so discovery gets no answer.
         if applicant.is_on_other_side(cx) {
             return None;
         }
@@ -72,7 +73,8 @@ impl MembershipLifecycle {
         closed: bool,
     ) -> Option<Applicant> {
         let (contact, request) = (&applicant.contact, &applicant.request);
-        // Whether a local join or leave makes the applicant wait, or makes the local node the one to move.
+        // `busy`: a local join or leave makes the applicant wait. `yields`: two explicit joins have crossed, and
+        // the local node is the one to move.
         let (busy, yields) = match &self.phase {
             Phase::Idle | Phase::CatchingUp(_) => (false, false),
             // The node may still have to follow its own seed, and would leave the applicant behind.
@@ -94,8 +96,8 @@ impl MembershipLifecycle {
         let asks_back =
             request.intent == Intent::Discovered && meeting::yields_to(cx, contact, request);
         let yields = match request.intent {
-            // `WrongDirection` promises that this node will come, but its keys may keep it where it is. A node with
-            // keys therefore grants the request, and asks back as well.
+            // A node that yields refuses with `WrongDirection`, which promises that it will join the applicant. Its
+            // keys may prevent that move, so a ready node with keys grants the request, and also sends its own.
             Intent::Discovered => asks_back && (cx.local.is_forming() || !side::has_keys(cx)),
             Intent::Explicit => yields,
             // The applicant only wants its own cluster back, and offers none to move to.

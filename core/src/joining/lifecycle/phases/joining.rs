@@ -128,7 +128,7 @@ impl MembershipLifecycle {
         grant.is_explicit() || !stays_apart(cx, grant.seed.id())
     }
 
-    /// Holds a grant for another cluster until [`Self::on_prepared`].
+    /// Holds a grant that moves the node until [`Self::on_prepared`].
     pub(crate) fn prepare_join(&mut self, cx: &mut Context<'_>, grant: Grant) {
         self.phase = Phase::PreparingJoin(Box::new(grant));
         cx.timers.stop(Timer::Join);
