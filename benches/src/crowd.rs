@@ -47,7 +47,10 @@ pub fn engine(members: u32) -> Engine {
         contacts: Vec::new(),
         tombstones: Vec::new(),
     };
-    let mut engine = Engine::new(Config::lan(), start, 1, Instant::ORIGIN);
+    let mut config = Config::lan();
+    // With the default, no benchmark would fill the queue.
+    config.rumors_max = 16_384;
+    let mut engine = Engine::new(config, start, 1, Instant::ORIGIN);
     for n in 1..members {
         tell(&mut engine, profile(n));
         drain(&mut engine);

@@ -38,7 +38,7 @@ const VERSIONS: [u8; 6] = [1, 5, 2, 0, 0, 0];
 #[serde(untagged, rename_all_fields = "PascalCase")]
 enum Message<'a> {
     Alive {
-        incarnation: u64,
+        incarnation: u32,
         node: &'a str,
         addr: Vec<u8>,
         port: u16,
@@ -46,7 +46,7 @@ enum Message<'a> {
         vsn: Vec<u8>,
     },
     Dead {
-        incarnation: u64,
+        incarnation: u32,
         node: &'a str,
         from: &'a str,
     },
@@ -136,7 +136,8 @@ fn encode(member: &mut Profile, change: Change) -> anyhow::Result<Vec<u8>> {
         }
         _ => DEAD,
     };
-    let incarnation = member.life.incarnation.0;
+    // Its incarnations have 32 bits.
+    let incarnation = member.life.incarnation.0 as u32;
     let node = member.name.as_str();
     let message = match (kind, member.address.ip()) {
         (ALIVE, IpAddr::V4(ip)) => {

@@ -183,7 +183,7 @@ macro_rules! detector_settings {
             /// Maximum number of updates in the gossip queue. Anti-entropy delivers any that are
             /// dropped.
             ///
-            /// Default 16,384.
+            /// Default 131,072.
             rumors_max: usize [16, 1_000_000],
             /// Maximum number of concurrent indirect probes on behalf of other members.
             ///

@@ -422,19 +422,27 @@ fn workers_keep_quorum_when_a_third_of_the_fleet_fails() {
     assert!(world.is_converged() && world.nodes[0].engine().size() == survivors);
 }
 
-/// An update costs each of 100 nodes 500 times as much, so that each does the work of one among 50,000.
+/// An update costs each of 200 nodes 250 times as much, so that each does the work of one among 50,000.
 #[test]
 fn the_cpu_time_of_fifty_thousand_members_slows_a_heal_and_fails_nobody() {
-    let mut world = fleet(1, 100, Net::Lan, |node| node < 5);
-    world.machine.update *= 500;
-    world.network.cut_into(&[group(0, 67), group(67, 100)]);
-    let lacks_quorum = |world: &World| !with_quorum(world).starts_with(&group(0, 67));
-    assert_eq!(world.run_until(s(40), lacks_quorum), None);
+    let mut world = fleet(1, 200, Net::Lan, |node| node < 5);
+    world.machine.update *= 250;
+    let majority = group(0, 133);
+    world.network.cut_into(&[majority.clone(), group(133, 200)]);
+    // A node that is overloaded withholds quorum until the voters have answered it.
+    let mut lacking = Duration::ZERO;
+    for _ in 0..400 {
+        world.run_for(ms(100));
+        let engines = majority.iter().map(|&node| world.nodes[node].engine());
+        lacking += ms(100) * engines.filter(|it| !it.has_quorum()).count() as u32;
+    }
+    assert!(lacking / 133 < ms(100), "{lacking:?} in total");
     world.network.mend();
     let since = world.now;
     let took = world.run_until(s(10), World::is_converged);
     assert!(took.is_some_and(|took| took > s(2)), "{took:?}");
-    assert_eq!(world.run_until(s(10), lacks_quorum), None);
+    world.run_for(s(10));
+    assert_eq!(with_quorum(&world), world.running());
     assert_eq!(world.wrong_failures(since).len(), 0);
 }
 
