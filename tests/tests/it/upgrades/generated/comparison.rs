@@ -13,6 +13,8 @@ use crate::upgrades::compatibility::configuration::parse;
 
 /// The exit code of a configuration error.
 const REFUSED: i32 = 78;
+/// The defaults that have changed on purpose: a key, its value in the release, and its value now.
+const NEW_DEFAULTS: &[(&str, i64, i64)] = &[("detector.rumors_max", 16_384, 131_072)];
 
 pub(super) struct Comparison {
     pub(super) released: Launch,
@@ -87,7 +89,15 @@ impl Comparison {
         };
         succeeded(self.config(&self.current, &["check"]))?;
         let show = |launch| self.config(launch, &["show", "--config"]);
-        let released = values(&show(&self.released).expect_code(0).stdout);
+        let mut released = values(&show(&self.released).expect_code(0).stdout);
+        for &(key, before, now) in NEW_DEFAULTS {
+            if !lines.iter().any(|line| line.starts_with(key))
+                && let Some(Some(value)) = released.get_mut(key)
+                && *value == Value::Integer(before)
+            {
+                *value = Value::Integer(now);
+            }
+        }
         let current = values(&succeeded(show(&self.current))?);
         let changes: Vec<_> = (released.iter())
             .filter(|(key, value)| current.get(*key) != Some(value))
