@@ -76,7 +76,8 @@ impl Workload {
                 ["wrote", key, agent, ..] if lost.iter().any(|&n| address(n) == agent) => {
                     self.keys.remove(key);
                 }
-                ["wrote", ..] | ["lost", "a", "request" | "resolve:", ..] => {}
+                // Without a majority no write is acknowledged, so the client has no key to miss.
+                ["wrote", ..] | ["lost", "a", "request" | "resolve:" | "write:", ..] => {}
                 _ => panic!("{step}: {line}"),
             }
         }
